@@ -57,6 +57,7 @@ const UNSAFE: &[&str] = &[
     "tests/engine/sandbox.rs",
     "tests/fuzz/src/codec.rs",
     "tests/histories/entropy.rs",
+    "tests/journal_fork.rs",
     "tests/suspended/breakpoint.rs",
     "tests/suspended/races/scheduler.rs",
     "tests/suspended/races/traps.rs",
@@ -294,7 +295,7 @@ fn time_is_read_in_one_place() {
                 "src/engine/wait/deadline.rs",
                 "src/cluster/runtime.rs",
                 "src/ffi/waiter/mod.rs",
-                "src/journal/files/disk.rs",
+                "src/journal/files/disk/system.rs",
                 "src/node/time.rs",
                 "src/object/time.rs",
                 "src/supervise/spawner.rs",
@@ -307,7 +308,7 @@ fn time_is_read_in_one_place() {
                 complain(number, "one file of each layer reads the time");
             }
             // No event tells a journal's reader of a writer in another process.
-            let sleeps = ["src/sync/std.rs", "src/journal/files/disk.rs"];
+            let sleeps = ["src/sync/std.rs", "src/journal/files/disk/system.rs"];
             if !sleeps.contains(&file.path.as_str()) && has("thread::sleep") {
                 complain(number, "sleep where an event can be awaited");
             }

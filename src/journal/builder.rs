@@ -3,18 +3,21 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, thread};
+use std::{fmt, process};
 
 use parking_lot::Mutex;
 
 use super::entry::Schema;
 use super::error::{Error, Result};
-use super::files::{Folder, Recovered};
+use super::files::{Folder, MessageType, Recovered};
 use super::handle::Journal;
+use super::running::Running;
 use super::shared::Shared;
+use super::threads::spawn;
+use super::time::TimeSource;
 use super::writer::{Input, Settings, Writer};
+use crate::codec::compact::needs_names;
 use crate::codec::named::Codec;
-use crate::sync::without_signals;
 use crate::{Address, Engine, Merge, Receiver, Seq};
 
 const SEGMENT_BYTES: u32 = 64 << 20;
@@ -25,12 +28,13 @@ const SEGMENT_BYTES_MAX: u32 = 1 << 31;
 #[must_use = "a journal records nothing until it is started"]
 pub struct Builder<T: 'static> {
     folder: Folder,
-    schema: Schema,
+    messages: MessageType,
     codec: Arc<dyn Codec<T>>,
     recovered: Recovered,
     inputs: Vec<Merge<Input<T>>>,
     addresses: Vec<Address<()>>,
     has_stage: bool,
+    upgrades_only_at_snapshot: bool,
     settings: Settings,
 }
 
@@ -40,15 +44,21 @@ impl<T: Send + 'static> Journal<T> {
     /// `schema` names the type of the messages, such as `book/1`. Choose a new name when their encoding changes: a
     /// reader refuses records of another schema or codec.
     ///
+    /// The journal keeps to this folder, also if it is moved. The process may fork before it calls
+    /// [`start`](Builder::start), which then succeeds in only one of the two. Until then, the folder stays locked while
+    /// either process has its builder.
+    ///
     /// # Blocking
     ///
-    /// Reads the header of each segment, and the whole last segment. Syncs the files.
+    /// Reads the beginning and the end of each segment, and the whole last segment. Syncs the files.
     ///
     /// # Errors
     ///
-    /// [`InUse`](Error::InUse) while another writer has the journal. Damage, which changes nothing.
-    /// [`Name`](Error::Name), [`Version`](Error::Version), [`OtherJournal`](Error::OtherJournal), or an error of the
-    /// disk.
+    /// - [`InUse`](Error::InUse) while another writer has the journal.
+    /// - Damage in what it reads, or a missing segment, unless the newest snapshot covers it. Nothing is changed then.
+    /// - With [`Postcard`](super::Postcard): [`OtherType`](Error::OtherType) or [`NeedsNames`](Error::NeedsNames).
+    /// - [`Name`](Error::Name), [`Version`](Error::Version), [`OtherJournal`](Error::OtherJournal), or an error of the
+    ///   disk.
     pub fn open(
         folder: impl AsRef<Path>,
         schema: &str,
@@ -62,14 +72,19 @@ impl Folder {
     /// See [`Journal::open`].
     pub fn open<T: 'static>(self, schema: &str, codec: impl Codec<T>) -> Result<Builder<T>> {
         let schema = Schema { name: checked(schema)?, codec: checked(codec.name())? };
+        let messages = MessageType { schema, shape: codec.layout() };
+        if messages.shape.as_deref().is_some_and(needs_names) {
+            return Err(Error::NeedsNames);
+        }
         Ok(Builder {
-            recovered: self.recover(&schema)?,
+            recovered: self.recover(&messages)?,
             folder: self,
-            schema,
+            messages,
             codec: codec.prepared_for_many().map_or_else(|| Arc::new(codec) as _, Arc::from),
             inputs: Vec::new(),
             addresses: Vec::new(),
             has_stage: false,
+            upgrades_only_at_snapshot: false,
             settings: Settings { segment_bytes: SEGMENT_BYTES.into(), poll: None },
         })
     }
@@ -98,6 +113,10 @@ impl<T: Send + 'static> Builder<T> {
     /// The senders of a channel, and the broadcasters of a member, wait for a slow disk. What a
     /// [skipping member](crate::Group::subscribe_skipping) or a topic loses is recorded as a
     /// [gap](super::Record::Gap). No two inputs may get the same broadcast. Notices are not recorded.
+    ///
+    /// The input counts a message as [handled](crate::Progress) when it is on the disk. After a clean end of the
+    /// journal, it counts as dropped. After a failure, it [ends early](Receiver::stage) as a stage does, unless it is a
+    /// skipping member.
     pub fn input<M: Send + 'static>(
         mut self,
         from: Receiver<M>,
@@ -105,8 +124,9 @@ impl<T: Send + 'static> Builder<T> {
     ) -> Self {
         self.addresses.push(from.address().cast());
         self.has_stage |= from.is_stage();
-        let map = move |message| Input::Message(wrap(message));
-        self.inputs.push(from.map_with_gaps(map, || Input::Ended));
+        let topic = from.reports_outcomes().then(|| from.address().id());
+        let map = move |message| Input::Message(wrap(message), topic);
+        self.inputs.push(from.map_for_store(map, || Input::Ended));
         self
     }
 
@@ -126,6 +146,15 @@ impl<T: Send + 'static> Builder<T> {
         self
     }
 
+    /// Has [`start`](Self::start) refuse a new schema unless a snapshot covers all records, also if there is none yet.
+    ///
+    /// Set it in a service that recovers its state from the journal. Without it, a journal that has no snapshot counts
+    /// as a plain log, which may change its schema at any time. No version of a service could read both parts.
+    pub fn upgrade_only_at_snapshot(mut self) -> Self {
+        self.upgrades_only_at_snapshot = true;
+        self
+    }
+
     /// Starts the thread that records the inputs. A journal without inputs records only ticks, until it is closed.
     ///
     /// # Blocking
@@ -139,23 +168,31 @@ impl<T: Send + 'static> Builder<T> {
     ///   is a stage.
     /// - [`OtherSchema`](Error::OtherSchema) if records of another schema follow the newest snapshot. The program could
     ///   not recover, and after its first record the old program could not either.
+    /// - [`InUse`](Error::InUse) if the other process of a fork has started the journal.
     /// - An error of the disk, or if the system refuses a thread.
     pub fn start(self, engine: &Engine) -> Result<Journal<T>> {
         self.check(engine)?;
-        let Self { folder, schema, codec, recovered, mut inputs, addresses, settings, .. } = self;
-        let Recovered { lock, mut appender, .. } = recovered;
+        let Self {
+            folder, messages, codec, mut recovered, mut inputs, addresses, settings, ..
+        } = self;
 
         let channel = engine.options().name("journal requests").channel();
         let (ticks, requests) = channel.expect("the options are the engine's own");
         let closer = Mutex::new(Some(ticks.clone()));
         inputs.push(requests.map(Input::Request));
-        let inputs = Merge::new(inputs).map_err(|_| Error::Foreign)?;
+        let mut inputs = Merge::new(inputs).map_err(|_| Error::Foreign)?;
 
-        if *appender.schema() != schema {
-            appender.begin_segment(schema.clone())?;
+        recovered.begin(&folder, &messages)?;
+        let Recovered { lock, appender, .. } = recovered;
+        let (id, head) = (appender.id(), appender.head());
+        let time = TimeSource::after(appender.time().into(), folder.clone());
+        let shared = Arc::new(Shared::new(head, time, ticks));
+        // No input has these numbers. An earlier journal of this engine may have lost them.
+        let passed = inputs.caught_up_to();
+        if passed > head.last {
+            shared.add_lost(head.last.get() + 1..=passed.get());
         }
-        let id = appender.id();
-        let shared = Arc::new(Shared::new(appender.head(), appender.time().into(), ticks));
+
         let writer =
             Writer::new(codec.clone(), shared.clone(), settings, appender, addresses.len());
         let folder_lock = Arc::new(Mutex::new(Some(lock)));
@@ -164,22 +201,11 @@ impl<T: Send + 'static> Builder<T> {
             writer.run(inputs);
             drop(writers_lock);
         };
-        let thread = thread::Builder::new().name("mainspring-journal".into());
-        let thread = without_signals(|| thread.spawn(run))
-            .map_err(|error| Error::of_call("start the thread of", folder.path().into(), error))?;
-
-        let writer = thread.thread().clone();
-        Ok(Journal {
-            folder,
-            id,
-            schema,
-            codec,
-            shared,
-            writer,
-            inputs: addresses,
-            closer,
-            folder_lock,
-        })
+        let writer = spawn("mainspring-journal", &folder, run)?;
+        let process = process::id();
+        let running =
+            Running { folder, id, shared, writer, process, inputs: addresses, closer, folder_lock };
+        Ok(Journal { running: Arc::new(running), schema: messages.schema, codec })
     }
 
     fn check(&self, engine: &Engine) -> Result {
@@ -190,10 +216,11 @@ impl<T: Send + 'static> Builder<T> {
         if self.has_stage {
             return Err(Error::StageInput);
         }
-        match self.recovered.newest_snapshot {
-            Some(after) if after < last && *self.stored_schema() != self.schema => {
-                let [expected, found] =
-                    [&self.schema, self.stored_schema()].map(|it| it.clone().into());
+        let schema = &self.messages.schema;
+        let beginning = self.upgrades_only_at_snapshot.then_some(Seq::ZERO);
+        match self.recovered.newest_snapshot().or(beginning) {
+            Some(after) if after < last && self.stored_schema() != schema => {
+                let [expected, found] = [schema, self.stored_schema()].map(|it| it.clone().into());
                 Err(Error::OtherSchema { expected, found, after })
             }
             _ => Ok(()),

@@ -13,7 +13,8 @@ pub const RECORD_BYTES_MAX: usize = 16 << 20;
 pub struct Entry<T> {
     /// The number that the engine has assigned. Numbers rise; events that were not recorded leave holes.
     pub seq: Seq,
-    /// The time of the system's clock when the record was written. It never falls, also across restarts.
+    /// The time of the system's clock when the record was written. It never falls, also across restarts. While
+    /// that clock is behind, it [goes on](super#time-and-timers) by the monotonic clock.
     pub time: SystemTime,
     /// What was recorded.
     pub record: Record<T>,

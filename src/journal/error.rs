@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::{error, fmt, io};
 
+use rustix::io::Errno;
+
 use super::entry::{RECORD_BYTES_MAX, Schema};
 use crate::{Seq, StageEnded};
 
@@ -25,6 +27,8 @@ pub enum Error {
         source: Arc<io::Error>,
     },
     /// The disk is full, or a quota or a limit on the size of files is reached.
+    ///
+    /// At that limit, the system also sends `SIGXFSZ`, which ends a process that does not ignore it.
     Full {
         /// The file or the folder that needed the space.
         file: PathBuf,
@@ -131,7 +135,7 @@ pub enum Error {
     Stage(StageEnded),
     /// An input is a [stage](crate::Receiver::stage). The journal would never let anything pass it.
     StageInput,
-    /// The writer has panicked: in the codec, in the function of an input, or in the destructor of a message.
+    /// A thread of the journal has panicked: in the codec, in the function of an input, or in a destructor.
     Panicked {
         /// The message of the panic.
         message: String,
@@ -142,6 +146,43 @@ pub enum Error {
     Closed,
     /// The time is up.
     Timeout,
+    /// The writer's segment was replaced or truncated by another program.
+    Replaced {
+        /// The segment.
+        file: PathBuf,
+    },
+    /// The journal no longer has the records that a reader or a copy has got: it was restored, or cut.
+    Diverged {
+        /// The segment in which that shows.
+        file: PathBuf,
+    },
+    /// The type of the messages would read the stored records of its schema as other values.
+    OtherType {
+        /// The name of the schema.
+        schema: String,
+        /// What has changed, for people to read.
+        change: String,
+    },
+    /// The file with the shape of a type has changed since it was stored. No record is lost.
+    DamagedShape {
+        /// That file.
+        file: PathBuf,
+    },
+    /// [`Postcard`](super::Postcard) can hold no value of the type, which needs a format with names.
+    NeedsNames,
+    /// The journal has gone on without the message of this number.
+    NotStored {
+        /// The number.
+        seq: Seq,
+    },
+}
+
+/// Returns damage as the inner error, and each other error as the outer one.
+pub(super) fn damage_apart<T>(result: Result<T>) -> Result<Result<T>> {
+    match result {
+        Err(error) if !error.is_damage() => Err(error),
+        result => Ok(result),
+    }
 }
 
 impl Error {
@@ -154,7 +195,13 @@ impl Error {
         }
     }
 
-    /// Returns whether stored records, the head or a snapshot are spoilt or gone. [`cut`](super::cut) mends that.
+    /// Whether a file could not be opened because the process or the system has no descriptor left.
+    pub(super) fn lacks_descriptors(&self) -> bool {
+        let Self::Io { source, .. } = self else { return false };
+        matches!(Errno::from_io_error(source), Some(Errno::MFILE | Errno::NFILE))
+    }
+
+    /// Returns whether files of the journal are spoilt or gone. [`check`](super::check) tells what helps.
     pub fn is_damage(&self) -> bool {
         matches!(
             self,
@@ -162,6 +209,7 @@ impl Error {
                 | Self::Missing { .. }
                 | Self::DamagedHead { .. }
                 | Self::DamagedSnapshot { .. }
+                | Self::DamagedShape { .. }
         )
     }
 }
@@ -225,6 +273,31 @@ impl fmt::Display for Error {
             Self::Foreign => f.write_str("an input of the journal belongs to another engine"),
             Self::Closed => f.write_str("the journal has closed before it reached the number"),
             Self::Timeout => f.write_str("the time is up"),
+            Self::Replaced { file } => {
+                write!(f, "{file:?} was replaced or truncated under its writer")
+            }
+            Self::Diverged { file } => write!(
+                f,
+                "the history in {file:?} has diverged: a restore, a cut or another writer has \
+                 changed what follows its older records"
+            ),
+            Self::OtherType { schema, change } => write!(
+                f,
+                "the type of the schema {schema:?} has changed: {change}; undo that, or upgrade to \
+                 a new schema"
+            ),
+            Self::DamagedShape { file } => write!(
+                f,
+                "the shape {file:?} is damaged; without it, a changed type would not be noticed"
+            ),
+            Self::NeedsNames => f.write_str(
+                "postcard cannot hold this type, which needs a format with names, as `flatten`, \
+                 `untagged` and `tag` do: use the codec `Json`",
+            ),
+            Self::NotStored { seq } => write!(
+                f,
+                "message {seq} is not stored: it was refused, or sent before this journal began"
+            ),
         }
     }
 }

@@ -1,37 +1,28 @@
 //! The handle of a running journal.
 
-use std::fmt;
 use std::sync::Arc;
-use std::thread::{self, Thread};
 use std::time::Duration;
-
-use parking_lot::Mutex;
+use std::{fmt, process, thread};
 
 use super::entry::Schema;
 use super::error::{Error, Result};
-use super::files::{Cursor, Folder, Id, Lock};
+use super::files::{Cursor, MessageType};
 use super::reader::Reader;
-use super::shared::{Request, Shared};
+use super::running::Running;
 use super::stats::Stats;
+use super::threads::unblock;
+use crate::Seq;
 use crate::codec::named::Codec;
-use crate::{Address, Sender, Seq};
+use crate::sync::{block_on, block_on_timeout};
 
 /// A journal that records its inputs, on a thread of its own. [The manual](super) has an example.
 ///
 /// Threads can share it. It ends when all its inputs have closed, at [`close`](Self::close), or at its first error.
 /// Dropping it closes it; only `close` returns the error.
 pub struct Journal<T> {
-    pub(super) folder: Folder,
-    pub(super) id: Id,
+    pub(super) running: Arc<Running>,
     pub(super) schema: Schema,
     pub(super) codec: Arc<dyn Codec<T>>,
-    pub(super) shared: Arc<Shared>,
-    pub(super) writer: Thread,
-    pub(super) inputs: Vec<Address<()>>,
-    /// Sends the request to close, once. It has a lane of its own, which ticks cannot fill.
-    pub(super) closer: Mutex<Option<Sender<Request>>>,
-    /// None once the journal is closed. The writer has it, too. The mutex also keeps `save` and `prune` apart.
-    pub(super) folder_lock: Arc<Mutex<Option<Lock>>>,
 }
 
 impl<T> Journal<T> {
@@ -39,7 +30,7 @@ impl<T> Journal<T> {
     ///
     /// After a crash, the engine assigns higher numbers again. So store or publish only numbers up to this one.
     pub fn last(&self) -> Seq {
-        self.shared.head().last
+        self.running.shared.head().last
     }
 
     /// Waits until the disk has all records up to a sequence number. Returns the number of the last record.
@@ -56,8 +47,12 @@ impl<T> Journal<T> {
     ///
     /// [`Closed`](Error::Closed) if the journal has closed before. If it has failed, the error that has ended it: the
     /// next recovery may find the message, or not.
+    ///
+    /// [`NotStored`](Error::NotStored) for a topic's message that the journal has refused. Also for a number that an
+    /// earlier journal of this engine may have lost: one from before the start that neither the disk nor an input has
+    /// reached. After 65,536 refusals, the numbers between the oldest ones fail, too.
     pub fn wait_for(&self, seq: Seq) -> Result<Seq> {
-        self.shared.wait_for(seq, None)
+        block_on(self.reached(seq))
     }
 
     /// [Waits](Self::wait_for) until the disk has all records up to a sequence number, but no longer than `timeout`.
@@ -70,7 +65,7 @@ impl<T> Journal<T> {
     ///
     /// [`Timeout`](Error::Timeout), and those of [`wait_for`](Self::wait_for).
     pub fn wait_for_timeout(&self, seq: Seq, timeout: Duration) -> Result<Seq> {
-        self.shared.wait_for(seq, Some(timeout))
+        block_on_timeout(timeout, self.reached(seq)).ok_or(Error::Timeout)?
     }
 
     /// [Waits](Self::wait_for) in a task until the disk has all records up to a sequence number, on any runtime.
@@ -86,17 +81,31 @@ impl<T> Journal<T> {
         &self,
         seq: Seq,
     ) -> impl Future<Output = Result<Seq>> + Send + Sync + Unpin + use<T> {
-        self.shared.reached(seq)
+        self.running.shared.stored(seq)
+    }
+
+    /// Waits in a task until the journal has failed or closed. Returns the number of the last record.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future only ends the wait.
+    ///
+    /// # Errors
+    ///
+    /// The error that has ended the journal.
+    pub fn ended(&self) -> impl Future<Output = Result<Seq>> + Send + use<T> {
+        self.running.shared.clone().ended()
     }
 
     /// Returns the error that has ended the journal, if any.
     pub fn failure(&self) -> Option<Error> {
-        self.shared.head_and_end().1?.err()
+        self.running.shared.head_and_end().1?.err()
     }
 
     /// Returns what the journal has written since its start.
     pub fn stats(&self) -> Stats {
-        self.shared.stats()
+        let (_, clock_lead) = self.running.shared.time.lock().read();
+        Stats { clock_lead, ..self.running.shared.stats() }
     }
 
     /// Returns a reader of the entries after a sequence number: the stored ones, and then each new one.
@@ -110,8 +119,10 @@ impl<T> Journal<T> {
     where
         T: 'static,
     {
-        let cursor = Cursor::open(self.folder.clone(), Some(self.schema.clone()), seq)?;
-        Reader::new(cursor, self.codec.clone(), Some(self.shared.clone()))
+        // Opening has compared the shapes.
+        let expected = MessageType { schema: self.schema.clone(), shape: None };
+        let cursor = Cursor::open(self.running.folder.clone(), Some(expected), seq)?;
+        Reader::new(cursor, self.codec.clone(), Some(self.running.shared.clone()))
     }
 
     /// Stores a snapshot: the program's state after it has applied all entries up to `seq`.
@@ -128,11 +139,25 @@ impl<T> Journal<T> {
     /// opened the journal since this one was closed. An error of the disk, which leaves the earlier snapshots as they
     /// are.
     pub fn save(&self, seq: Seq, state: &[u8]) -> Result {
-        let last = self.last();
-        if seq > last {
-            return Err(Error::Ahead { last });
-        }
-        self.with_lock(|| self.folder.save(self.id, seq, state))
+        self.running.save(seq, state)
+    }
+
+    /// [Stores](Self::save) a snapshot from a task, on any runtime.
+    ///
+    /// # Cancel safety
+    ///
+    /// The work begins with the call, on a thread of its own. Dropping the future does not stop it.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`save`](Self::save), or if the system refuses a thread.
+    pub fn save_async(
+        &self,
+        seq: Seq,
+        state: Vec<u8>,
+    ) -> impl Future<Output = Result> + Send + use<T> {
+        let running = self.running.clone();
+        unblock(&self.running.folder, move || running.save(seq, &state))
     }
 
     /// Deletes the segments whose records all have numbers up to `up_to`, and the snapshots below that number.
@@ -149,14 +174,21 @@ impl<T> Journal<T> {
     /// [`DamagedSnapshot`](Error::DamagedSnapshot). [`InUse`](Error::InUse) if another writer has opened the journal
     /// since this one was closed. An error of the disk.
     pub fn prune(&self, up_to: Seq) -> Result {
-        self.with_lock(|| self.folder.prune(self.id, up_to, self.shared.head()))
+        self.running.prune(up_to)
     }
 
-    /// Changes the folder. After a close, it takes the folder's lock again for that time.
-    fn with_lock(&self, change: impl FnOnce() -> Result) -> Result {
-        let lock = self.folder_lock.lock();
-        let _again = if lock.is_none() { Some(self.folder.lock()?) } else { None };
-        change()
+    /// [Deletes](Self::prune) old segments and snapshots from a task, on any runtime.
+    ///
+    /// # Cancel safety
+    ///
+    /// The work begins with the call, on a thread of its own. Dropping the future does not stop it.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`prune`](Self::prune), or if the system refuses a thread.
+    pub fn prune_async(&self, up_to: Seq) -> impl Future<Output = Result> + Send + use<T> {
+        let running = self.running.clone();
+        unblock(&self.running.folder, move || running.prune(up_to))
     }
 
     /// Records all that was sent to the inputs before the call, ends the journal, and releases the folder.
@@ -181,34 +213,33 @@ impl<T> Journal<T> {
     /// passes](crate::Drive::Manual), and the stages that an input is [behind](crate::Receiver::behind) have to go on,
     /// or be dropped.
     pub fn close(&self) -> Result<Seq> {
-        self.request_close();
-        // No record has the highest number, so only the end of the writer ends this wait.
-        let end = self.shared.wait_for(Seq::new(u64::MAX), None);
-        *self.folder_lock.lock() = None;
-        match end {
-            Err(Error::Closed) => Ok(self.last()),
-            end => end,
-        }
+        self.running.close()
     }
 
-    fn request_close(&self) {
-        let Some(mut closer) = self.closer.lock().take() else { return };
-        let writer = self.writer.clone();
-        Address::close_channels_then(&self.inputs, move || {
-            // The send fails only if the writer has ended.
-            closer.send(Request::Close).ok();
-            writer.unpark();
-        });
-        // An engine that has closed may not make that call.
-        self.writer.unpark();
+    /// [Closes](Self::close) the journal from a task, on any runtime. Returns the number of the last record.
+    ///
+    /// # Cancel safety
+    ///
+    /// The work begins with the call, on a thread of its own. Dropping the future does not stop it.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`close`](Self::close), or if the system refuses a thread.
+    pub fn close_async(&self) -> impl Future<Output = Result<Seq>> + Send + use<T> {
+        let running = self.running.clone();
+        unblock(&self.running.folder, move || running.close())
     }
 }
 
 impl<T> Drop for Journal<T> {
     fn drop(&mut self) {
+        // The child of a fork has no writer.
+        if process::id() != self.running.process {
+            return;
+        }
         // A message or a waker can own the handle. The writer must not wait for itself.
-        if thread::current().id() == self.writer.id() {
-            self.request_close();
+        if thread::current().id() == self.running.writer.id() {
+            self.running.request_close();
         } else {
             self.close().ok();
         }
@@ -218,7 +249,7 @@ impl<T> Drop for Journal<T> {
 impl<T> fmt::Debug for Journal<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Journal")
-            .field("folder", &self.folder)
+            .field("folder", &self.running.folder)
             .field("last", &self.last())
             .finish_non_exhaustive()
     }

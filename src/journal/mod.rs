@@ -7,13 +7,15 @@
 //! | `entry`, `error`, `stats` | what users are told |
 //! | `raw`, `timers` | the codec for bytes; deadlines as plain data |
 //! | `files/` | the format, the calls of the disk, recovery, snapshots and checks |
+//! | `time`, `threads` | the time of the records; starting a thread |
 //! | `shared` | how far the disk has got, and the wait for that |
-//! | `reader` | entries from the files |
+//! | `reader`, `async_reader` | entries from the files, for a thread and for a task |
 //! | `writer` | the thread that merges the inputs, and writes them |
-//! | `handle`, `builder` | a running journal, and its start |
+//! | `running`, `handle`, `builder` | a running journal, and its start |
 //!
 #![cfg_attr(doc, doc = include_str!("../../docs/rustdoc/journal.md"))]
 
+mod async_reader;
 mod builder;
 mod entry;
 mod error;
@@ -21,15 +23,21 @@ mod files;
 mod handle;
 mod raw;
 mod reader;
+mod running;
 mod shared;
 mod stats;
+mod threads;
+mod time;
 mod timers;
 mod writer;
 
+pub use async_reader::AsyncReader;
 pub use builder::Builder;
 pub use entry::{Entry, RECORD_BYTES_MAX, Record, Schema};
 pub use error::Error;
-pub use files::{Cut, Report, SegmentReport, check, cut, latest_snapshot};
+pub use files::{
+    Copied, Cut, Repair, Report, SegmentReport, check, copy, cut, latest_snapshot, prune,
+};
 #[doc(hidden)] // for tests
 pub use files::{Disk, DiskFile, Folder};
 pub use handle::Journal;

@@ -1,48 +1,53 @@
 //! Returns the entries of a journal: the stored ones, and then each new one when it is synced.
 
 use std::fmt;
+use std::future::{pending, poll_fn};
 use std::path::Path;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::task::Poll;
+use std::time::{Duration, Instant, SystemTime};
 
 use super::entry::{Entry, Record, Schema};
 use super::error::{Error, Result};
-use super::files::{Cursor, Folder, Head, HeadFile};
+use super::files::{Cursor, Folder, Head, MessageType, POLL, Watch};
 use super::raw::Raw;
 use super::shared::Shared;
 use crate::Seq;
 use crate::codec::named::Codec;
 use crate::engine::now;
+use crate::sync::block_on_timeout;
 
-/// A reader with a deadline reads the clock again after this time, since the clock can jump.
-const CLOCK_LOOK: Duration = Duration::from_secs(1);
-/// A reader in another process opens the head again after so many looks, since the file may have been replaced.
-const LOOKS_PER_OPENING: u32 = 256;
+/// A reader that polls, and has found nothing for so long, pauses for [`POLL_AT_REST`].
+const REST_AFTER: Duration = Duration::from_secs(1);
+const POLL_AT_REST: Duration = Duration::from_millis(50);
 
 /// Reads the entries of a journal in order, from the files. It returns only what is synced, and never delays the
 /// writer.
 ///
 /// [`Journal::read_after`](super::Journal::read_after) makes a reader that the writer wakes. [`Reader::open`] makes one
-/// for any process. After an error, a reader stays in front of the entry that it could not return.
+/// for any process. After an error, a reader stays in front of the entry that it could not return. For a task,
+/// call [`into_async`](Self::into_async).
 pub struct Reader<T> {
-    cursor: Cursor,
+    pub(super) cursor: Cursor,
     codec: Arc<dyn Codec<T>>,
     /// The head as of the last look.
     head: Head,
     source: Source,
+    /// Since when the reader has polled in vain.
+    idle_since: Option<Instant>,
 }
 
 /// Where a reader learns of new records.
 enum Source {
     Writer(Arc<Shared>),
-    File {
-        file: HeadFile,
-        /// The looks since the file was opened.
-        looks: u32,
-    },
+    Files(Watch),
+    /// The reader goes no further than its head, and then returns this.
+    Ended(Result),
 }
 
 /// The result of a look for new records.
+#[derive(PartialEq)]
 enum News {
     Records,
     Nothing,
@@ -53,12 +58,13 @@ impl<T: 'static> Reader<T> {
     /// Opens a journal for reading, after a sequence number. The reader takes no lock, and changes nothing.
     ///
     /// It follows the journal also across restarts of the writer, and so never ends. While it waits, it looks at the
-    /// file `head` each millisecond. It asks for no ticks.
+    /// file `head` each millisecond, and after an idle second each 50 ms. It asks for no ticks.
     ///
     /// # Errors
     ///
     /// [`NoJournal`](Error::NoJournal); [`Pruned`](Error::Pruned) or [`Ahead`](Error::Ahead) for a number outside of
-    /// the journal; [`OtherSchema`](Error::OtherSchema); damage, or an error of the disk.
+    /// the journal; [`OtherSchema`](Error::OtherSchema) or [`OtherType`](Error::OtherType); damage, or an error of the
+    /// disk.
     pub fn open(
         folder: impl AsRef<Path>,
         schema: &str,
@@ -70,33 +76,65 @@ impl<T: 'static> Reader<T> {
 
     /// Creates a reader. Without a writer, it reads the head from its file.
     pub(super) fn new(
-        cursor: Cursor,
+        mut cursor: Cursor,
         codec: Arc<dyn Codec<T>>,
         writer: Option<Arc<Shared>>,
     ) -> Result<Self> {
         let (head, source) = match writer {
-            Some(shared) => (shared.head(), Source::Writer(shared)),
+            Some(shared) => {
+                cursor.trust_segment();
+                (shared.head(), Source::Writer(shared))
+            }
             None => {
-                let file = cursor.open_head()?;
-                (file.read(cursor.folder())?, Source::File { file, looks: 0 })
+                let watch = Watch::open(&mut cursor)?;
+                (watch.end.head, Source::Files(watch))
             }
         };
         if cursor.returned() > head.last {
             return Err(Error::Ahead { last: head.last });
         }
-        Ok(Self { cursor, codec, head, source })
+        Ok(Self { cursor, codec, head, source, idle_since: None })
+    }
+
+    /// Has the reader end after the records that are on the disk now, however many a writer adds.
+    ///
+    /// # Blocking
+    ///
+    /// Looks for records behind an old head, as [`try_recv`](Self::try_recv) does.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`recv`](Self::recv).
+    pub fn until_now(mut self) -> Result<Self> {
+        let (_, end) = self.confirmed_end()?;
+        self.source = Source::Ended(end.unwrap_or(Ok(())));
+        Ok(self)
+    }
+
+    /// Returns the last number that is on the disk now, and how the reading ends there, if it does.
+    pub(super) fn confirmed_end(&mut self) -> Result<(Seq, Option<Result>)> {
+        self.confirm_head()?;
+        let end = self.read_head()?;
+        Ok((self.head.last, end))
+    }
+
+    /// Returns the writer, if it is in this process.
+    pub(super) fn writer(&self) -> Option<&Arc<Shared>> {
+        if let Source::Writer(shared) = &self.source { Some(shared) } else { None }
     }
 
     /// Returns the next entry; waits until there is one. Returns none when the journal has closed, and all is read.
     ///
     /// # Blocking
     ///
-    /// Reads from the disk, and blocks the thread until the next record is synced.
+    /// Reads from the disk, and blocks the thread until the next record is synced. Also waits for a free descriptor.
     ///
     /// # Errors
     ///
     /// The error that has ended the writer, after all that was synced. Damage, an error of the disk or of the codec,
     /// [`OtherSchema`](Error::OtherSchema), and [`Pruned`](Error::Pruned) if the reader has fallen that far behind.
+    /// [`Diverged`](Error::Diverged) or [`Ahead`](Error::Ahead) if a restore or a cut has taken away what it has read,
+    /// and [`NoJournal`](Error::NoJournal) if the folder is gone.
     #[inline]
     pub fn recv(&mut self) -> Result<Option<Entry<T>>> {
         self.recv_by(None)
@@ -139,18 +177,16 @@ impl<T: 'static> Reader<T> {
     ///
     /// # Blocking
     ///
-    /// Reads from the disk, and does not wait for the writer.
+    /// Reads from the disk, and waits for no new record. But before a reader from [`open`](Self::open) first returns
+    /// none, it looks behind the file `head`, which may be old. If it finds records there, it gives a writer a quarter
+    /// of a second to confirm them. Otherwise it syncs them itself, and returns them.
     ///
     /// # Errors
     ///
     /// Those of [`recv`](Self::recv).
     #[inline]
     pub fn try_recv(&mut self) -> Result<Option<Entry<T>>> {
-        if self.has_records() || matches!(self.look()?, News::Records) {
-            self.next()
-        } else {
-            Ok(None)
-        }
+        if self.has_records() || self.look_thoroughly()? { self.next() } else { Ok(None) }
     }
 
     /// Returns the number of the last entry that was returned, or the number after which the reader has begun.
@@ -165,12 +201,12 @@ impl<T: 'static> Reader<T> {
 
     #[inline]
     fn has_records(&self) -> bool {
-        self.cursor.returned() < self.head.last
+        self.cursor.has_block() && self.cursor.returned() < self.head.last
     }
 
     #[inline]
     fn next(&mut self) -> Result<Option<Entry<T>>> {
-        let found = self.cursor.find(&self.head)?;
+        let found = self.cursor.find()?;
         let Entry { seq, time, .. } = found.entry;
         let record = match found.entry.record {
             // The entry is built in place, since each move of a large message costs as much as reading it.
@@ -189,21 +225,37 @@ impl<T: 'static> Reader<T> {
         Ok(Some(Entry { seq, time, record }))
     }
 
-    /// Reads the head again.
-    fn look(&mut self) -> Result<News> {
+    /// Reads the head again. Returns how the reading ends there, if it does.
+    fn read_head(&mut self) -> Result<Option<Result>> {
         let end;
         (self.head, end) = match &mut self.source {
             Source::Writer(shared) => shared.head_and_end(),
-            Source::File { file, looks } => {
-                *looks = (*looks + 1) % LOOKS_PER_OPENING;
-                if *looks == 0 {
-                    file.reopen(self.cursor.folder())?;
-                }
-                (file.read(self.cursor.folder())?, None)
+            Source::Files(watch) => {
+                watch.look(&mut self.cursor)?;
+                (watch.end.head, watch.end.damage.clone().map(Err))
             }
+            Source::Ended(end) => (self.head, Some(end.clone())),
         };
+        Ok(end)
+    }
+
+    /// Looks behind a head that may be old. Returns whether it has looked.
+    fn confirm_head(&mut self) -> Result<bool> {
+        let Source::Files(watch) = &mut self.source else { return Ok(false) };
+        watch.confirm_end(&self.cursor)
+    }
+
+    /// Reads the next block, if there is one.
+    fn look(&mut self) -> Result<News> {
+        let end = if self.position() < self.head.last { None } else { self.read_head()? };
+        if self.position() < self.head.last {
+            self.idle_since = None;
+            if !self.cursor.has_block() {
+                self.cursor.read_block(&self.head)?;
+            }
+            return Ok(News::Records);
+        }
         match end {
-            _ if self.has_records() => Ok(News::Records),
             // The journal was cut.
             _ if self.position() > self.head.last => Err(Error::Ahead { last: self.head.last }),
             Some(end) => end.map(|()| News::Closed),
@@ -211,36 +263,48 @@ impl<T: 'static> Reader<T> {
         }
     }
 
+    /// Returns whether there is a record, also behind an old head.
+    fn look_thoroughly(&mut self) -> Result<bool> {
+        Ok(self.look()? == News::Records || self.confirm_head()? && self.look()? == News::Records)
+    }
+
     /// Waits for a record. Returns false if the journal has closed.
     fn wait(&mut self, mut tick_at: Option<SystemTime>, timeout: Option<Duration>) -> Result<bool> {
         let deadline = timeout.and_then(|timeout| now().checked_add(timeout));
         loop {
-            match self.look()? {
-                News::Records => return Ok(true),
-                News::Closed => return Ok(false),
-                News::Nothing => {}
+            match self.look() {
+                Ok(News::Nothing) => {}
+                Err(error) if error.lacks_descriptors() => {}
+                news => return Ok(news? == News::Records),
             }
             let mut time_left = deadline.map(|it| it.saturating_duration_since(now()));
             if time_left == Some(Duration::ZERO) {
                 return Err(Error::Timeout);
             }
-            let Source::Writer(shared) = &self.source else {
-                self.cursor.folder().pause();
-                continue;
-            };
-
-            if let Some(at) = tick_at {
-                // A tick has at least the time of the last record, also after the clock was set back.
-                let time = self.cursor.folder().now();
-                if at <= time.max(shared.time()) {
-                    shared.request_tick();
-                    tick_at = None;
-                } else {
-                    time_left = at.duration_since(time).ok().map(|left| left.min(CLOCK_LOOK));
-                }
+            if let (Some(at), Some(shared)) = (tick_at, self.writer()) {
+                time_left = shared.request_tick_at(at);
+                tick_at = time_left.and(tick_at);
             }
-            // The next look tells why the wait has ended.
-            shared.wait_for(Seq::new(self.position().get() + 1), time_left).ok();
+            self.rest(time_left.unwrap_or(Duration::MAX), pending::<()>());
+        }
+    }
+
+    /// Blocks until the next look may find something. That is at most until `limit`, or soon after `interrupt`.
+    pub(super) fn rest(&mut self, limit: Duration, interrupt: impl Future) {
+        match self.writer().filter(|_| self.position() >= self.head.last) {
+            Some(shared) => {
+                let (mut passed, mut interrupt) = (shared.passed(self.position()), pin!(interrupt));
+                let either = poll_fn(|cx| match Pin::new(&mut passed).poll(cx) {
+                    Poll::Ready(_) => Poll::Ready(()),
+                    Poll::Pending => interrupt.as_mut().poll(cx).map(drop),
+                });
+                block_on_timeout(limit, either);
+            }
+            None => {
+                let idle_since = *self.idle_since.get_or_insert_with(now);
+                let pause = if now() - idle_since < REST_AFTER { POLL } else { POLL_AT_REST };
+                self.cursor.folder().pause(pause.min(limit));
+            }
         }
     }
 }
@@ -267,7 +331,8 @@ impl Folder {
         after: Seq,
     ) -> Result<Reader<T>> {
         let schema = Schema { name: schema.into(), codec: codec.name().into() };
-        Reader::new(Cursor::open(self.clone(), Some(schema), after)?, Arc::new(codec), None)
+        let expected = MessageType { schema, shape: codec.layout() };
+        Reader::new(Cursor::open(self.clone(), Some(expected), after)?, Arc::new(codec), None)
     }
 }
 

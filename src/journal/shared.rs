@@ -1,20 +1,38 @@
 //! What the writer shares with the handle and with the readers of its process: how far the disk has got.
 //!
 //! Each wait is one future. A thread blocks on it.
+//!
+//! After a sync, the writer checks its segment and writes the head. A thread takes about as long to wake up. So the
+//! first waiter is woken *ahead*, and polls until the block is published. If that takes too long, the waiter may have
+//! the writer's core. Then it parks again, and the next blocks wake none ahead.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
+use smallvec::SmallVec;
 
 use super::error::{Error, Result};
 use super::files::Head;
 use super::stats::Stats;
-use crate::sync::{ThreadBudget, block_on, block_on_timeout, drop_catching, unique_id};
+use super::time::TimeSource;
+use crate::engine::{LostRanges, now};
+use crate::sync::{ThreadBudget, drop_catching, unique_id};
 use crate::{Sender, Seq};
+
+/// A reader with a deadline reads the clock again after this time, since the clock can jump.
+const CLOCK_LOOK: Duration = Duration::from_secs(1);
+
+/// How long a waiter polls that was woken ahead.
+const AHEAD_MAX: Duration = Duration::from_micros(40);
+/// Its pause between two polls: about a microsecond.
+const SPINS_PER_POLL: u32 = 16;
+/// After a waiter has polled in vain, so many blocks wake none ahead.
+const PLAIN_BLOCKS: u32 = 16;
 
 /// A message of the writer's private input.
 pub(super) enum Request {
@@ -25,24 +43,37 @@ pub(super) enum Request {
 pub(super) struct Shared {
     state: Mutex<State>,
     ticks: Mutex<Sender<Request>>,
+    pub(super) time: Mutex<TimeSource>,
 }
 
 struct State {
     head: Head,
-    /// The time of the last record.
-    time: SystemTime,
+    /// The numbers that the head passes although their messages are not stored.
+    lost: LostRanges,
     stats: Stats,
     /// How the writer has ended.
     end: Option<Result>,
     /// The waiters, by the number that each waits for, and a key of its own.
     waiters: BTreeMap<(Seq, u64), Waker>,
+    /// The key of the waiter that was last woken ahead, and until when it polls.
+    ahead: Option<(u64, Instant)>,
+    /// How many further blocks wake no waiter ahead.
+    plain_blocks: u32,
 }
 
 impl Shared {
-    pub(super) fn new(head: Head, time: SystemTime, ticks: Sender<Request>) -> Self {
+    pub(super) fn new(head: Head, time: TimeSource, ticks: Sender<Request>) -> Self {
         let stats = Stats { last: head.last, ..Stats::default() };
-        let state = State { head, time, stats, end: None, waiters: BTreeMap::new() };
-        Self { state: Mutex::new(state), ticks: Mutex::new(ticks) }
+        let state = State {
+            head,
+            lost: LostRanges::default(),
+            stats,
+            end: None,
+            waiters: BTreeMap::new(),
+            ahead: None,
+            plain_blocks: 0,
+        };
+        Self { state: Mutex::new(state), ticks: Mutex::new(ticks), time: Mutex::new(time) }
     }
 
     pub(super) fn head(&self) -> Head {
@@ -55,21 +86,47 @@ impl Shared {
         (state.head, state.end.clone())
     }
 
-    pub(super) fn time(&self) -> SystemTime {
-        self.state.lock().time
+    /// Has each wait for one of these numbers fail. The head has not reached them.
+    pub(super) fn add_lost(&self, seqs: RangeInclusive<u64>) {
+        self.state.lock().lost.add(seqs);
+    }
+
+    pub(super) fn lost(&self) -> Vec<RangeInclusive<u64>> {
+        self.state.lock().lost.ranges().collect()
+    }
+
+    pub(super) fn is_lost(&self, seq: Seq) -> bool {
+        self.state.lock().lost.first_around(seq.get()).is_some()
     }
 
     pub(super) fn stats(&self) -> Stats {
         self.state.lock().stats.clone()
     }
 
-    /// Publishes a synced block, and wakes the waiters that it covers.
-    pub(super) fn publish(&self, head: Head, time: SystemTime, stats: &Stats) {
+    /// Wakes the first waiter of a block that is about to be published.
+    pub(super) fn wake_ahead(&self, last: Seq) {
         let mut state = self.state.lock();
-        (state.head, state.time) = (head, time);
+        state.plain_blocks = state.plain_blocks.saturating_sub(1);
+        if state.plain_blocks == 0
+            && let Some(first) = state.waiters.first_entry().filter(|it| it.key().0 <= last)
+        {
+            let ((_, key), waker) = first.remove_entry();
+            state.ahead = Some((key, now() + AHEAD_MAX));
+            drop(state);
+            wake_all([waker]);
+        }
+    }
+
+    /// Publishes a synced block, and wakes the waiters that it covers.
+    pub(super) fn publish(&self, head: Head, stats: &Stats) {
+        let mut state = self.state.lock();
+        state.head = head;
         state.stats.clone_from(stats);
-        let later = state.waiters.split_off(&(head.last, u64::MAX));
-        let due = std::mem::replace(&mut state.waiters, later);
+        // A single waiter costs no allocation, here or in the map.
+        let mut due = SmallVec::<[Waker; 4]>::new();
+        while let Some(waiter) = state.waiters.first_entry().filter(|it| it.key().0 <= head.last) {
+            due.push(waiter.remove());
+        }
         drop(state);
         wake_all(due);
     }
@@ -81,30 +138,50 @@ impl Shared {
         state.end = Some(result);
         let all = std::mem::take(&mut state.waiters);
         drop(state);
-        wake_all(all);
+        wake_all(all.into_values());
     }
 
-    /// Has the writer record a tick, unless it has ended. A full lane has ticks already, whose time is still to be
-    /// read.
-    pub(super) fn request_tick(&self) {
+    /// Has the writer record a tick if the journal's time has reached `at`. Otherwise returns when to call again.
+    pub(super) fn request_tick_at(&self, at: SystemTime) -> Option<Duration> {
+        let (time, _) = self.time.lock().read();
+        if time < at {
+            return at.duration_since(time).ok().map(|left| left.min(CLOCK_LOOK));
+        }
+        // A full lane has ticks already, whose time is still to be read.
         self.ticks.lock().try_send(Request::Tick).ok();
+        None
     }
 
-    pub(super) fn reached(self: &Arc<Self>, seq: Seq) -> Reached {
-        Reached { shared: self.clone(), seq, key: None, budget: ThreadBudget::default() }
+    /// Waits until the disk has a record behind a number, or the writer has ended.
+    pub(super) fn passed(self: &Arc<Self>, seq: Seq) -> Reached {
+        let mut reached = self.stored(Seq::new(seq.get().saturating_add(1)));
+        reached.fails_if_lost = false;
+        reached
     }
 
-    /// Blocks until the disk has reached a number, the writer has ended, or the time is up.
-    pub(super) fn wait_for(self: &Arc<Self>, seq: Seq, timeout: Option<Duration>) -> Result<Seq> {
-        match timeout {
-            Some(timeout) => block_on_timeout(timeout, self.reached(seq)).ok_or(Error::Timeout)?,
-            None => block_on(self.reached(seq)),
+    /// Waits until the disk has the message of a number, or never will.
+    pub(super) fn stored(self: &Arc<Self>, seq: Seq) -> Reached {
+        Reached {
+            shared: self.clone(),
+            seq,
+            fails_if_lost: true,
+            key: None,
+            budget: ThreadBudget::default(),
+        }
+    }
+
+    /// Waits for the end of the writer. Returns the last number.
+    pub(super) async fn ended(self: Arc<Self>) -> Result<Seq> {
+        // No record has the highest number, so only the end of the writer ends this wait.
+        match self.passed(Seq::MAX).await {
+            Err(Error::Closed) => Ok(self.head().last),
+            end => end,
         }
     }
 }
 
 /// A waker that panics must not keep the other waiters asleep, nor end the writer.
-fn wake_all(waiters: BTreeMap<(Seq, u64), Waker>) {
+fn wake_all(waiters: impl IntoIterator<Item = Waker>) {
     struct WakeOnDrop(Option<Waker>);
 
     impl Drop for WakeOnDrop {
@@ -113,13 +190,14 @@ fn wake_all(waiters: BTreeMap<(Seq, u64), Waker>) {
         }
     }
 
-    waiters.into_values().for_each(|waker| drop_catching(WakeOnDrop(Some(waker)), &mut None));
+    waiters.into_iter().for_each(|waker| drop_catching(WakeOnDrop(Some(waker)), &mut None));
 }
 
 /// The wait until the disk has reached a number.
 pub(super) struct Reached {
     shared: Arc<Shared>,
     seq: Seq,
+    fails_if_lost: bool,
     /// Its key among the waiters, once it has waited.
     key: Option<u64>,
     budget: ThreadBudget,
@@ -129,14 +207,27 @@ impl Future for Reached {
     type Output = Result<Seq>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Seq>> {
-        let Self { shared, seq, key, budget } = self.get_mut();
+        let Self { shared, seq, fails_if_lost, key, budget } = self.get_mut();
         // Wakers are cloned and dropped outside of the lock, since that runs the executor's code.
         let waker = cx.waker().clone();
         let mut state = shared.state.lock();
         let result = match &state.end {
+            _ if *fails_if_lost && state.lost.first_around(seq.get()).is_some() => {
+                Err(Error::NotStored { seq: *seq })
+            }
             _ if state.head.last >= *seq => Ok(state.head.last),
             Some(end) => end.clone().and(Err(Error::Closed)),
             None => {
+                if let Some((_, until)) = state.ahead.filter(|(woken, _)| Some(*woken) == *key) {
+                    if now() < until {
+                        drop(state);
+                        // The writer needs the lock, too.
+                        (0..SPINS_PER_POLL).for_each(|_| std::hint::spin_loop());
+                        waker.wake();
+                        return budget.confirm(Poll::Pending, cx);
+                    }
+                    state.plain_blocks = PLAIN_BLOCKS;
+                }
                 let before =
                     state.waiters.insert((*seq, *key.get_or_insert_with(unique_id)), waker);
                 drop(state);
@@ -144,7 +235,7 @@ impl Future for Reached {
                 return budget.confirm(Poll::Pending, cx);
             }
         };
-        // The writer has removed this waiter.
+        // The writer has removed this waiter, or does that with its next block.
         *key = None;
         drop(state);
         budget.confirm(Poll::Ready(result), cx)

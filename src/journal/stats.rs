@@ -26,6 +26,9 @@ pub struct Stats {
     pub sync_time_max: Duration,
     /// Whether an error has ended the writer.
     pub has_failed: bool,
+    /// How far the journal's time is ahead of the system's clock.
+    #[serde(default)]
+    pub clock_lead: Duration,
 }
 
 #[cfg(feature = "openmetrics")]
@@ -60,6 +63,7 @@ impl Stats {
             (counter("journal_sync_seconds", "Time for all blocks."), self.sync_time.into()),
             (seconds("journal_sync_max_seconds", "The slowest block."), self.sync_time_max.into()),
             (gauge("journal_failed", "1 after an error."), u64::from(self.has_failed).into()),
+            (seconds("journal_clock_lead_seconds", "Ahead of the clock."), self.clock_lead.into()),
         ];
         text.truncate(text.strip_suffix(END).map_or(text.len(), str::len));
         for (family, value) in samples {

@@ -1,11 +1,12 @@
 //! The thread of a journal: it merges the inputs, and writes one block after the other.
 //!
 //! ```text
-//!   wait for a message ─▶ take what is there ─▶ write ─▶ sync ─▶ write the head ─▶ wake the waiters
+//!   wait for a message ─▶ take what is there ─▶ write ─▶ sync ─▶ write the head ─▶ wake the waiters ─▶ declare
 //! ```
 //!
 //! The lanes of the inputs are the only buffer. While the disk syncs, they gather the next block. Any error ends the
-//! thread for good. The records in front of a message that it refuses are still written.
+//! thread for good. The records in front of a message that it refuses are still written. Only a topic's message is
+//! refused alone, since another program has sent it. The inputs count a message as handled when it is declared.
 //!
 //! A close is a message in the order. The members among the inputs stay in their groups until the thread has stopped
 //! reading. If they left one after the other, the journal could lack a broadcast in front of a recorded one.
@@ -34,7 +35,8 @@ const GATHER_MAX: Duration = Duration::from_millis(5);
 
 /// What the merge of the inputs yields.
 pub(super) enum Input<T> {
-    Message(T),
+    /// For a message of a topic, also the id of its input.
+    Message(T, Option<u64>),
     /// One of the program's inputs has closed, and all its messages have come.
     Ended,
     Request(Request),
@@ -57,8 +59,16 @@ pub(super) struct Writer<T> {
     block: BlockBuffer,
     /// The bytes of one message. A user's codec must not reach the records before it.
     encoded: Vec<u8>,
+    /// How many messages the block has, or stands for.
+    messages_in_block: u64,
     /// The counts include the block that is being filled.
     stats: Stats,
+    /// How many of the messages that were taken are not on the disk.
+    unstored: u64,
+    /// The last number on the disk, unless the inputs were told of it.
+    undeclared: Option<Seq>,
+    /// The messages that have become gaps since the last declaration, each behind the id of its input.
+    refused: Vec<(u64, Seq)>,
     /// The program's inputs that have not ended.
     open_inputs: usize,
     is_close_requested: bool,
@@ -83,6 +93,10 @@ impl<T: Send + 'static> Writer<T> {
             shared,
             settings,
             open_inputs,
+            messages_in_block: 0,
+            unstored: 0,
+            undeclared: None,
+            refused: Vec::new(),
             is_close_requested: false,
             end: None,
         }
@@ -99,36 +113,51 @@ impl<T: Send + 'static> Writer<T> {
         if let Err(panic) = recording {
             self.fail(Error::Panicked { message: panic_message(&*panic).into() });
             self.commit();
+            // The function of an input has its message before the writer counts it.
+            self.unstored = self.unstored.max(1);
         }
+        self.declare(&mut inputs);
         if let Some(Err(error)) = self.appender.take().map(Appender::finish) {
             self.fail(error);
         }
 
-        // A caller that learns of the end finds its senders closed.
-        drop_catching(inputs, &mut None);
         let end = self.end.take().unwrap_or(Ok(()));
         if let Err(error) = &end {
             log!(ERROR, cause = error; "the journal has ended");
+            inputs.end_early(self.unstored);
         }
+        // A caller that learns of the end finds its senders closed.
+        drop_catching(inputs, &mut None);
         self.shared.end(end);
+    }
+
+    /// Tells the inputs what is on the disk by now.
+    fn declare(&mut self, inputs: &mut Merge<Input<T>>) {
+        if let Some(last) = self.undeclared.take() {
+            self.refused.drain(..).for_each(|(input, seq)| inputs.refuse(input, seq));
+            inputs.declare_stored(last);
+        }
     }
 
     /// Waits for an input, and adds it and those behind it to the block.
     fn gather(&mut self, inputs: &mut Merge<Input<T>>) {
         let mut began = None;
         while self.end.is_none() {
+            self.declare(inputs);
             let waits = !self.block.has_records() && self.settings.poll.is_none();
-            let take = |seq, input| self.take(seq, input);
+            let take = |seq, input| self.take(seq, &input);
             let taken = if waits {
                 inputs.recv_batch(BATCH_MAX, take).map_err(TryRecvError::from)
             } else {
                 inputs.try_recv_batch(BATCH_MAX, take)
             };
+            // The batch has looked for a second message, and the sender of this one may be waiting for the disk.
+            let is_single = waits && taken == Ok(1);
             match taken {
                 Ok(_) => {}
                 Err(TryRecvError::Notice) => match inputs.try_recv_event() {
                     Ok(Event::Notice(seq, notice)) => self.take_notice(seq, &notice),
-                    Ok(Event::Message(seq, input)) => self.take(seq, input),
+                    Ok(Event::Message(seq, input)) => self.take(seq, &input),
                     Ok(Event::Clock(_)) | Err(_) => {}
                 },
                 Err(TryRecvError::Empty) if self.block.has_records() => return,
@@ -143,17 +172,21 @@ impl<T: Send + 'static> Writer<T> {
             if self.is_close_requested {
                 self.end.get_or_insert(Ok(()));
             }
-            if self.block.has_records() && now() - *began.get_or_insert_with(now) >= GATHER_MAX {
+            if is_single
+                || self.block.has_records() && now() - *began.get_or_insert_with(now) >= GATHER_MAX
+            {
                 return;
             }
         }
     }
 
     #[inline]
-    fn take(&mut self, seq: Seq, input: Input<T>) {
+    fn take(&mut self, seq: Seq, input: &Input<T>) {
+        self.unstored += u64::from(matches!(input, Input::Message(..)));
         match input {
             _ if self.end.is_some() => {}
-            Input::Message(message) => self.add(seq, Record::Message(&message)),
+            Input::Message(message, None) => self.add(seq, Record::Message(message)),
+            Input::Message(message, Some(input)) => self.add_published(seq, message, *input),
             Input::Request(Request::Tick) => self.add(seq, Record::Tick),
             Input::Request(Request::Close) => self.is_close_requested = true,
             Input::Ended => {
@@ -175,7 +208,26 @@ impl<T: Send + 'static> Writer<T> {
 
     #[inline]
     fn add(&mut self, seq: Seq, record: Record<&T>) {
-        match self.push(seq, record) {
+        let pushed = self.push(seq, record);
+        self.go_on_after(pushed);
+    }
+
+    fn add_published(&mut self, seq: Seq, message: &T, input: u64) {
+        match self.push(seq, Record::Message(message)) {
+            Err(error @ (Error::Codec { .. } | Error::TooLarge { .. })) => {
+                log!(WARN, cause = error; "a message of a topic is recorded as a gap");
+                self.shared.add_lost(seq.get()..=seq.get());
+                self.refused.push((input, seq));
+                self.messages_in_block += 1;
+                self.add(seq, Record::Gap(1));
+            }
+            pushed => self.go_on_after(pushed),
+        }
+    }
+
+    #[inline]
+    fn go_on_after(&mut self, pushed: Result) {
+        match pushed {
             Ok(()) if self.block.is_full() => self.commit(),
             Ok(()) => {}
             Err(error) => self.fail(error),
@@ -195,6 +247,7 @@ impl<T: Send + 'static> Writer<T> {
                 if self.encoded.len() > RECORD_BYTES_MAX {
                     return Err(Error::TooLarge { seq, bytes: self.encoded.len() });
                 }
+                self.messages_in_block += 1;
                 Record::Message(&self.encoded[..])
             }
             Record::Tick => Record::Tick,
@@ -213,8 +266,10 @@ impl<T: Send + 'static> Writer<T> {
         let Some(appender) = self.appender.as_mut().filter(|_| self.block.has_records()) else {
             return;
         };
-        let began = now();
-        if let Err(error) = appender.append(&mut self.block, self.settings.segment_bytes) {
+        let (began, time) = (now(), self.shared.time.lock().assign());
+        let (last, limit) = (self.block.last(), self.settings.segment_bytes);
+        let synced = || self.shared.wake_ahead(last);
+        if let Err(error) = appender.append(&mut self.block, time.into(), limit, synced) {
             self.appender = None;
             // This loss comes before that of a message which was refused meanwhile.
             self.end = Some(Err(error));
@@ -222,13 +277,15 @@ impl<T: Send + 'static> Writer<T> {
         }
 
         let (stats, took) = (&mut self.stats, now() - began);
-        stats.last = self.block.last();
+        stats.last = last;
         stats.bytes += self.block.len() as u64;
         stats.syncs += 1;
         stats.sync_time += took;
         stats.sync_time_max = stats.sync_time_max.max(took);
         self.block.clear();
-        self.shared.publish(appender.head(), appender.time().into(), stats);
+        self.unstored -= std::mem::take(&mut self.messages_in_block);
+        self.undeclared = Some(stats.last);
+        self.shared.publish(appender.head(), stats);
     }
 
     /// Ends the writer with an error, unless it has one.

@@ -127,7 +127,7 @@ impl<T: Send + 'static> Queue<T> {
     fn finish(&mut self, seq: Seq, outcome: Outcome) {
         match outcome {
             Outcome::Handled => self.stats.handled += 1,
-            Outcome::GivenUp => self.stats.set_aside += 1,
+            Outcome::GivenUp | Outcome::Refused => self.stats.set_aside += 1,
             Outcome::Recalled => unreachable!("a recalled message is not lent"),
         }
         if let Some(open) = &mut self.open

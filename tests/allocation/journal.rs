@@ -67,3 +67,21 @@ fn a_wild_length_in_a_torn_block_allocates_nothing() {
         assert_eq!(std::fs::read(&file).unwrap(), header);
     }
 }
+
+#[test]
+fn a_check_a_copy_and_a_prune_read_a_snapshot_in_pieces() {
+    let (folder, backup) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let engine = Engine::new();
+    let (mut sender, input) = engine.channel();
+    let builder = Journal::open(&folder, "padded", Padding).unwrap();
+    let journal = builder.input(input, |it| it).start(&engine).unwrap();
+    for state in [vec![], vec![7; 16 << 20]] {
+        journal.save(journal.wait_for(sender.send_stamped(()).unwrap()).unwrap(), &state).unwrap();
+    }
+    let (_, bytes) = asked_by(|| {
+        assert_eq!(journal::check(&folder, |_, _| {}).unwrap().snapshots.len(), 2);
+        journal::copy(&folder, &backup, |_, _| {}).unwrap();
+        journal.prune(journal.last()).unwrap();
+    });
+    assert!(bytes < 3 << 20, "{bytes} bytes");
+}

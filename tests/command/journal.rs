@@ -1,4 +1,4 @@
-//! `mainspring journal`: `append`, `cat` and `check`.
+//! `mainspring journal`: `append`, `cat`, `check`, `copy` and `prune`.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -7,7 +7,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::UNIX_EPOCH;
 
 use mainspring::Engine;
-use mainspring::journal::{Codec, Journal, Json, Postcard};
+use mainspring::journal::{Codec, Journal, Json, Postcard, Raw};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -121,8 +121,9 @@ fn cat_shows_the_records_of_any_journal_and_append_refuses_it() {
         [json!({"seq": 5, "base64": "AgNhCmI="}), json!({"seq": 6, "tick": true})]
     );
 
+    let files = fs::read_dir(folder.path()).unwrap().count();
     assert!(run(folder.path(), "append", b"line\n", 1).1.contains("has the schema \"pairs/1\""));
-    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 4);
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), files);
 }
 
 #[test]
@@ -239,8 +240,75 @@ fn check_prints_the_segments_finds_damage_and_cuts_it() {
 }
 
 #[test]
+fn cat_prints_all_behind_an_old_head_and_without_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, head) = (folder.path(), folder.path().join("head"));
+    run(path, "append", b"a\n", 0);
+    let old = fs::read(&head).unwrap();
+    run(path, "append", b"b\n", 0);
+    fs::write(&head, old).unwrap();
+    assert_eq!(run(path, "cat", b"", 0).0, b"a\nb\n");
+
+    fs::remove_file(&head).unwrap();
+    assert_eq!(run(path, "cat", b"", 0).0, b"a\nb\n");
+    assert!(run(path, "check", b"", 1).1.contains("head\" is missing"));
+    fs::remove_file(path.join("lock")).unwrap();
+    run(path, "check", b"", 0);
+}
+
+#[test]
+fn an_operator_copies_prunes_and_is_told_what_helps() {
+    let root = tempfile::tempdir().unwrap();
+    let (book, backup) = (&root.path().join("book"), &root.path().join("backup"));
+    let copy = |from: &Path, to: &Path| {
+        let mut command = Command::new(PROGRAM);
+        let Output { status, stderr, .. } =
+            command.args(["journal", "copy"]).args([from, to]).output().unwrap();
+        (status.code().unwrap(), String::from_utf8(stderr).unwrap())
+    };
+    ["a", "b", "c"]
+        .iter()
+        .for_each(|line| _ = run(book, "append --segment-size 1", line.as_bytes(), 0));
+    assert!(run(book, "prune", b"", 1).1.contains("no snapshot"));
+
+    let engine = Engine::builder().start_after(3.into()).build().unwrap();
+    let journal = Journal::open(book, "lines/1", Raw).unwrap().start(&engine).unwrap();
+    journal.save(2.into(), b"state").unwrap();
+    assert!(run(book, "prune", b"", 1).1.contains("another writer"));
+    assert_eq!((copy(book, backup).0, copy(backup, backup).0), (0, 1));
+    assert_eq!(
+        copy(book, backup).1,
+        "copied: 0 B; the copy ends at number 3, and has a snapshot at 2\n"
+    );
+    drop(journal);
+    run(book, "append", b"d", 0);
+    assert!(copy(backup, book).1.contains("order of FROM and TO"));
+
+    fs::write(book.join("00000000000000000000.log"), "spoilt").unwrap();
+    let (printed, said) = run(book, "check", b"", 1);
+    assert!(String::from_utf8(printed).unwrap().contains("a service can start"));
+    assert!(said.contains("still ends at number 4"), "{said}");
+    assert!(run(book, "prune", b"", 0).0.ends_with(b"files deleted: 2; freed: 95 B\n"));
+    assert_eq!(
+        (run(book, "cat", b"", 0).0, run(backup, "cat", b"", 0).0),
+        (b"c\nd\n".into(), b"a\nb\nc\n".into())
+    );
+
+    fs::write(book.join("00000000000000000002.snapshot"), "spoilt").unwrap();
+    let (printed, said) = run(book, "check --json", b"", 1);
+    assert_eq!(serde_json::from_slice::<Value>(&printed).unwrap()["can_start"], false);
+    assert!(said.contains("backup") && !said.contains("--cut"), "{said}");
+}
+
+#[test]
 fn each_subcommand_has_a_manual_page() {
-    for (name, option) in [("append", "segment"), ("cat", "follow"), ("check", "cut")] {
+    for (name, option) in [
+        ("append", "segment"),
+        ("cat", "follow"),
+        ("check", "cut"),
+        ("copy", "quiet"),
+        ("prune", "up"),
+    ] {
         let output = Command::new(PROGRAM).args(["man", "journal", name]).output().unwrap();
         let page = String::from_utf8(output.stdout).unwrap();
         assert!(output.status.success() && page.contains(&format!(r"\-\-{option}")), "{page}");

@@ -7,13 +7,9 @@ use mainspring::journal::{Error, Raw};
 
 use crate::disk::{Fault, Simulated};
 use crate::support::{
-    Running, SCHEMA, assert_fails, check, closed_journal, drain, message, messages, messages_of,
-    read_after, recover, segment, snapshot,
+    BLOCK, HEADER, Running, SCHEMA, assert_fails, check, closed_journal, drain, message, messages,
+    messages_of, read_after, recover, segment, snapshot,
 };
-
-/// The bytes of a segment's header, and of a block with one message.
-const HEADER: usize = 53;
-const BLOCK: usize = 45;
 
 fn is_damage_at(error: &Error, name: &str, at: usize, last: u64) -> bool {
     matches!(error, Error::Damaged { file, offset, after }
@@ -136,11 +132,11 @@ fn an_unknown_version_is_refused_and_not_cut() {
     assert_eq!(disk.files(), before);
 }
 
-/// Returns a journal with nine messages, snapshots at 2 and 8, and damage in the block of message 5.
-fn damaged_journal() -> Simulated {
+/// Returns a journal with nine messages, these snapshots, and damage in the block of message 5.
+fn damaged_journal(snapshots: &[u64]) -> Simulated {
     let disk = closed_journal(9);
     let journal = Running::on(&disk).journal;
-    [2, 8].into_iter().for_each(|seq| journal.save(seq.into(), b"state").unwrap());
+    snapshots.iter().for_each(|&seq| journal.save(seq.into(), b"state").unwrap());
     drop(journal);
     disk.edit(&segment(3), |bytes| bytes[HEADER + BLOCK + 40] ^= 1);
     disk
@@ -148,11 +144,11 @@ fn damaged_journal() -> Simulated {
 
 #[test]
 fn a_cut_moves_the_damage_and_all_behind_it_aside_and_the_journal_goes_on() {
-    let disk = damaged_journal();
+    let disk = damaged_journal(&[2]);
     let before = disk.files();
     let cut = disk.folder().cut(&mut |_, _| {}).unwrap();
-    assert_eq!((cut.report.last().get(), cut.moved.len()), (4, 3));
-    for name in [segment(3), segment(6), snapshot(8)] {
+    assert_eq!((cut.report.last().get(), cut.moved.len()), (4, 2));
+    for name in [segment(3), segment(6)] {
         assert_eq!(disk.files()[&format!("{name}.cut-1")], before[&name]);
     }
 
@@ -166,14 +162,15 @@ fn a_cut_moves_the_damage_and_all_behind_it_aside_and_the_journal_goes_on() {
     // An intact journal stays as it is, and a second cut keeps the files of the first.
     let intact = disk.files();
     assert!(disk.folder().cut(&mut |_, _| {}).unwrap().moved.is_empty() && disk.files() == intact);
-    disk.edit(&segment(0), |bytes| bytes[0] ^= 1);
-    assert_eq!(disk.folder().cut(&mut |_, _| {}).unwrap().moved.len(), 4);
-    assert_eq!((disk.names(".cut-1").len(), recover(&disk).unwrap().len()), (3, 0));
+    disk.put(&snapshot(2), None);
+    disk.edit(&segment(0), |bytes| bytes[..8].fill(0));
+    assert_eq!(disk.folder().cut(&mut |_, _| {}).unwrap().moved.len(), 3);
+    assert_eq!((disk.names(".cut-1").len(), recover(&disk).unwrap().len()), (2, 0));
 }
 
 #[test]
 fn a_cut_that_crashes_at_any_call_loses_no_byte_and_can_be_repeated() {
-    let damaged = damaged_journal();
+    let damaged = damaged_journal(&[2]);
     for index in 0.. {
         let disk = damaged.fork(index as u64);
         disk.state().fault = Some((index, Fault::Kill));
@@ -205,7 +202,7 @@ fn a_check_reports_segments_numbers_times_and_its_progress() {
 
 #[test]
 fn a_check_names_the_snapshot_that_covers_the_damage() {
-    let disk = damaged_journal();
+    let disk = damaged_journal(&[2, 8]);
     let report = check(&disk);
     let later = Path::new("simulated").join(segment(6));
     assert_eq!((report.unread, report.covered_by), (vec![later.clone()], Some((8.into(), later))));

@@ -1,5 +1,5 @@
 //! A simulated disk. It fails the call that a test names, and at a loss of power it loses any of the pages and names
-//! that were not synced.
+//! that were not synced. A test can also move, replace and delete files between any two calls.
 //!
 //! A sync that fails acts as on Linux: some pages never reach the disk, and all count as clean. They can still be read,
 //! until the power fails.
@@ -14,6 +14,8 @@ use parking_lot::{Condvar, MappedMutexGuard, Mutex, MutexGuard};
 
 /// Small, so that a small block has several pages.
 const PAGE: usize = 16;
+/// "Too many open files", on each Unix.
+const EMFILE: i32 = 24;
 
 /// What goes wrong at a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +27,9 @@ pub(crate) enum Fault {
     /// The process is killed in the call: no later call has an effect.
     Kill,
 }
+
+/// What another program does to the disk.
+pub(crate) type Meddling = Arc<dyn Fn(&mut State) + Send + Sync>;
 
 #[derive(Clone, Default)]
 pub(crate) struct Inode {
@@ -83,6 +88,13 @@ pub(crate) struct State {
     pub(crate) fault: Option<(usize, Fault)>,
     /// The next call of this kind fails.
     pub(crate) fault_at: Option<(&'static str, Fault)>,
+    /// Runs before the call with this index.
+    pub(crate) meddling: Option<(usize, Meddling)>,
+    /// While this is set, no file can be opened, and the folder cannot be listed.
+    pub(crate) lacks_descriptors: bool,
+    /// The longest pause so far.
+    pub(crate) pause_max: Duration,
+    pub(crate) monotonic: Duration,
     pub(crate) bytes_read: usize,
     /// The clock. Each reading moves it by a nanosecond.
     pub(crate) nanos: u64,
@@ -97,7 +109,13 @@ impl State {
         if self.is_killed {
             return Err(io::Error::other("killed"));
         }
+        if let Some((_, meddle)) = self.meddling.take_if(|(index, _)| *index == self.calls.len()) {
+            meddle(self);
+        }
         self.calls.push(kind);
+        if self.lacks_descriptors && ["open", "create", "list"].contains(&kind) {
+            return Err(io::Error::from_raw_os_error(EMFILE));
+        }
         let by_index = self.fault.take_if(|(index, _)| *index + 1 == self.calls.len());
         let by_kind = self.fault_at.take_if(|(of, _)| *of == kind);
         let Some(fault) = by_index.map(|it| it.1).or_else(|| by_kind.map(|it| it.1)) else {
@@ -114,6 +132,36 @@ impl State {
 
     fn inode(&self, name: &str) -> io::Result<usize> {
         self.names.get(name).copied().ok_or_else(|| ErrorKind::NotFound.into())
+    }
+
+    pub(crate) fn bytes(&self, name: &str) -> Vec<u8> {
+        self.inodes[self.names[name]].cached.clone()
+    }
+
+    /// Gives a file these bytes durably, or removes it. A file that exists stays the same one.
+    pub(crate) fn put(&mut self, name: &str, bytes: Option<Vec<u8>>) {
+        let inode = bytes.map(|bytes| {
+            let inode = self.inode(name).unwrap_or(self.inodes.len());
+            self.inodes.resize_with(self.inodes.len().max(inode + 1), Inode::default);
+            self.inodes[inode] = Inode { cached: bytes.clone(), durable: bytes, dirty: [].into() };
+            inode
+        });
+        let change = vec![(name.to_owned(), inode)];
+        apply(&mut self.names, &change);
+        apply(&mut self.durable_names, &change);
+        (self.has_folder, self.is_folder_durable) = (true, true);
+    }
+
+    /// Puts a new file in the place of another one.
+    pub(crate) fn replace(&mut self, name: &str, bytes: Vec<u8>) {
+        self.put(name, None);
+        self.put(name, Some(bytes));
+    }
+
+    pub(crate) fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
+        let inode = self.inode(from)?;
+        self.change(vec![(from.to_owned(), None), (to.to_owned(), Some(inode))]);
+        Ok(())
     }
 
     fn change(&mut self, change: Change) {
@@ -188,20 +236,8 @@ impl Simulated {
         self.state().names.keys().filter(|name| name.ends_with(ending)).cloned().collect()
     }
 
-    /// Gives a file these bytes durably, or removes it. A file that exists stays the same one.
     pub(crate) fn put(&self, name: &str, bytes: Option<Vec<u8>>) {
-        let mut state = self.state();
-        let inode = bytes.map(|bytes| {
-            let inode = state.inode(name).unwrap_or(state.inodes.len());
-            let count = state.inodes.len().max(inode + 1);
-            state.inodes.resize_with(count, Inode::default);
-            state.inodes[inode] = Inode { cached: bytes.clone(), durable: bytes, dirty: [].into() };
-            inode
-        });
-        let change = vec![(name.to_owned(), inode)];
-        apply(&mut state.names, &change);
-        apply(&mut state.durable_names, &change);
-        (state.has_folder, state.is_folder_durable) = (true, true);
+        self.state().put(name, bytes);
     }
 
     pub(crate) fn edit(&self, name: &str, edit: impl FnOnce(&mut Vec<u8>)) {
@@ -275,10 +311,7 @@ impl Disk for Simulated {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let mut state = self.call("rename")?;
-        let inode = state.inode(from)?;
-        state.change(vec![(from.to_owned(), None), (to.to_owned(), Some(inode))]);
-        Ok(())
+        self.call("rename")?.rename(from, to)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -301,7 +334,14 @@ impl Disk for Simulated {
         SystemTime::UNIX_EPOCH + Duration::from_nanos(state.nanos)
     }
 
-    fn pause(&self, _: Duration) {}
+    fn monotonic(&self) -> Duration {
+        self.state().monotonic
+    }
+
+    fn pause(&self, time: Duration) {
+        let mut state = self.state();
+        state.pause_max = time.max(state.pause_max);
+    }
 }
 
 struct Handle {
@@ -331,6 +371,22 @@ struct Outcome {
 }
 
 impl DiskFile for Handle {
+    fn size_under(&self, name: &str) -> io::Result<Option<u64>> {
+        let state = self.disk.call("size")?;
+        Ok((state.inode(name)? == self.inode)
+            .then_some(state.inodes[self.inode].cached.len() as u64))
+    }
+
+    fn sync_for_reader(&self) -> io::Result<bool> {
+        if self.disk.state().is_stalled {
+            return Ok(false);
+        }
+        self.sync()?;
+        let inode = &mut self.disk.state().inodes[self.inode];
+        inode.cached = inode.durable.clone();
+        Ok(true)
+    }
+
     fn size(&self) -> io::Result<u64> {
         Ok(self.disk.call("size")?.inodes[self.inode].cached.len() as u64)
     }

@@ -210,13 +210,13 @@ fn a_record_above_the_limit_ends_the_journal_after_the_records_before_it() {
 #[test]
 fn a_value_that_could_not_be_read_back_is_not_written() {
     #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-    #[serde(try_from = "u8")]
-    struct Even(u8);
+    #[serde(try_from = "u32")]
+    struct Even(u32);
 
-    impl TryFrom<u8> for Even {
+    impl TryFrom<u32> for Even {
         type Error = &'static str;
 
-        fn try_from(value: u8) -> Result<Self, Self::Error> {
+        fn try_from(value: u32) -> Result<Self, Self::Error> {
             if value.is_multiple_of(2) { Ok(Self(value)) } else { Err("odd") }
         }
     }

@@ -2,14 +2,21 @@
 
 #![cfg(all(unix, not(loom)))]
 
+mod copies;
 mod crashes;
 mod damage;
 mod decoding;
 mod disk;
+mod handled;
 mod inputs;
+mod meddling;
 mod processes;
 mod reading;
 mod released;
+mod repairs;
+mod restores;
+mod shapes;
 mod snapshots;
 mod support;
+mod tasks;
 mod timers;

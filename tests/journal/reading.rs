@@ -141,6 +141,8 @@ fn a_reader_stays_in_front_of_a_message_that_it_cannot_decode() {
     sender.send_batch([1, 2, 0]).unwrap();
     journal.start(&engine).unwrap().close().unwrap();
 
+    // The journals of 0.1.1 have no shapes.
+    disk.put(&disk.names(".shape")[0], None);
     let mut reader = disk.folder().reader::<bool>(SCHEMA, Postcard, Seq::ZERO).unwrap();
     assert_eq!(messages_of(&drain(&mut reader).0), [true]);
     assert_fails!(reader.try_recv(), Error::Codec { seq, .. } if seq.get() == 2);
@@ -220,7 +222,7 @@ fn an_upgrade_is_refused_while_old_records_follow_the_newest_snapshot() {
 }
 
 #[test]
-fn a_lost_head_is_named_and_a_follower_finds_the_new_one() {
+fn without_a_head_all_is_read_and_a_follower_finds_the_new_one() {
     let disk = closed_journal(0);
     disk.put("head", None);
     assert_fails!(read_after(&disk, 0), Error::NoJournal { .. });
@@ -228,7 +230,40 @@ fn a_lost_head_is_named_and_a_follower_finds_the_new_one() {
 
     let mut follower = disk.folder().reader(SCHEMA, Raw, 1.into()).unwrap();
     disk.put("head", None);
-    assert_fails!(read_after(&disk, 0), Error::DamagedHead { .. });
+    assert_eq!(messages_of(&read_after(&disk, 0).unwrap()), [message(1)]);
     Running::on(&disk).store_all([2]);
     assert_eq!(follower.recv_timeout(LONG).unwrap().unwrap().seq.get(), 2);
+}
+
+#[test]
+fn a_service_refuses_an_upgrade_also_before_its_first_snapshot() {
+    let disk = closed_journal(2);
+    let start = |schema| {
+        Running::start(disk.folder().open(schema, Raw).unwrap().upgrade_only_at_snapshot())
+    };
+    assert_fails!(start("test/2"), Error::OtherSchema { after: Seq::ZERO, .. });
+    start(SCHEMA).unwrap().journal.save(2.into(), b"state").unwrap();
+    start("test/2").unwrap().store_all([3]);
+}
+
+#[test]
+fn a_follower_rests_after_an_idle_second_and_is_prompt_again_after_a_record() {
+    let disk = closed_journal(0);
+    let mut follower = disk.folder().reader(SCHEMA, Raw, Seq::ZERO).unwrap();
+    let longest_pause = |follower: &mut Reader<_>| {
+        assert_fails!(follower.recv_timeout(Duration::from_millis(60)), Error::Timeout);
+        std::mem::take(&mut disk.state().pause_max).as_millis()
+    };
+    assert!((0..200).any(|_| longest_pause(&mut follower) == 50));
+    Running::on(&disk).store_all([1]);
+    follower.recv().unwrap();
+    assert!(longest_pause(&mut follower) <= 1);
+}
+
+#[test]
+fn a_reader_until_now_does_not_chase_the_writer() {
+    let disk = closed_journal(2);
+    let mut reader = disk.folder().reader(SCHEMA, Raw, Seq::ZERO).unwrap().until_now().unwrap();
+    Running::on(&disk).store_all(3..=5);
+    assert_eq!(std::iter::from_fn(|| reader.recv().unwrap()).count(), 2);
 }

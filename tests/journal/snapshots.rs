@@ -61,7 +61,7 @@ fn a_damaged_snapshot_is_an_error_and_deletes_nothing() {
 
     let bytes = intact.files()[&snapshot(8)].clone();
     let mut spoilt = Vec::from_iter((0..bytes.len()).map(|len| bytes[..len].to_vec()));
-    for index in (0..8).chain(12..bytes.len()) {
+    for index in 0..bytes.len() {
         spoilt.push_mut(bytes.clone())[index] ^= 4;
     }
     spoilt.extend([other.files()[&snapshot(8)].clone(), intact.files()[&snapshot(2)].clone()]);

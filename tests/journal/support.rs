@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use mainspring::journal::{Builder, Entry, Error, Journal, Raw, Reader, Record, Report};
+use mainspring::journal::{Builder, Entry, Error, Folder, Journal, Raw, Reader, Record, Report};
 use mainspring::{Engine, Sender, Seq};
 
 use crate::disk::Simulated;
@@ -12,6 +12,10 @@ pub(crate) const SCHEMA: &str = "test/1";
 pub(crate) const LONG: Duration = Duration::from_secs(60);
 /// Each segment has three blocks of [`message`].
 pub(crate) const SMALL: u32 = 170;
+
+/// The bytes of a segment's header, and of a block with one message.
+pub(crate) const HEADER: usize = 53;
+pub(crate) const BLOCK: usize = 45;
 
 pub(crate) type Entries = Vec<Entry<Vec<u8>>>;
 
@@ -96,6 +100,16 @@ pub(crate) fn read_after(disk: &Simulated, after: u64) -> Result<Entries, Error>
 pub(crate) fn recover(disk: &Simulated) -> Result<Entries, Error> {
     drop(disk.folder().open(SCHEMA, Raw)?);
     read_after(disk, 0)
+}
+
+/// Starts a service whose state is the number of its last message, and returns that state.
+pub(crate) fn recover_service(folder: &Folder) -> Result<u64, Error> {
+    let last = folder.clone().open(SCHEMA, Raw)?.last();
+    let (saved, _) = folder.latest_snapshot()?.unwrap_or_default();
+    let (entries, end) = drain(&mut folder.reader(SCHEMA, Raw, saved)?);
+    end?;
+    assert_eq!(messages_of(&entries), messages(saved.get() as usize + 1..=last.get() as usize));
+    Ok(last.get())
 }
 
 pub(crate) fn check(disk: &Simulated) -> Report {

@@ -6,7 +6,7 @@ use mainspring::Seq;
 use mainspring::journal::{Entry, Journal, Raw, Reader, Record, Timers};
 
 use crate::disk::Simulated;
-use crate::support::{Running, SCHEMA, drain, engine_after, read_after};
+use crate::support::{Running, SCHEMA, check, drain, engine_after, read_after};
 
 /// Each message sets a timer, of as many milliseconds as its first byte says.
 #[derive(Default)]
@@ -76,7 +76,7 @@ fn a_timer_in_a_snapshot_fires_after_a_restart_without_any_traffic() {
 }
 
 #[test]
-fn time_stands_still_while_the_clock_is_behind_also_across_restarts_and_segments() {
+fn time_never_falls_while_the_clock_is_behind_also_across_restarts_and_segments() {
     let disk = Simulated::default();
     for nanos in [5000, 1000, 2000, 9000] {
         disk.state().nanos = nanos;
@@ -123,4 +123,29 @@ fn timers_are_due_by_time_and_key_and_a_cancelled_one_never_is() {
         postcard::from_bytes(&postcard::to_stdvec(&timers).unwrap()).unwrap();
     assert_eq!(String::from_iter(std::iter::from_fn(|| copy.take_due(at(2)))), "bc");
     assert_eq!(copy.first(), Some(at(3)));
+}
+
+#[test]
+fn time_goes_on_a_little_slower_while_it_is_ahead_and_the_lead_is_shown() {
+    let disk = Simulated::default();
+    let set_clocks = |system: u64, monotonic| {
+        let mut state = disk.state();
+        // The reading adds a nanosecond.
+        state.nanos = system * 1_000_000_000 - 1;
+        state.monotonic = Duration::from_secs(monotonic);
+    };
+    set_clocks(1010, 0);
+    Running::on(&disk).store_all([1]);
+    set_clocks(1000, 0);
+    assert_eq!(check(&disk).clock_lead, Duration::from_secs(10));
+
+    let running = Running::on(&disk);
+    let mut reader = running.journal.read_after(1.into()).unwrap();
+    for (elapsed, lead) in [(100, 9), (500, 5), (2000, 0)] {
+        set_clocks(1000 + elapsed, elapsed);
+        assert_eq!(running.journal.stats().clock_lead, Duration::from_secs(lead));
+        let due = UNIX_EPOCH + Duration::from_secs(1000 + elapsed + lead);
+        let tick = reader.recv_by(Some(due)).unwrap().unwrap();
+        assert!(tick.time.duration_since(due).unwrap() < Duration::from_micros(1));
+    }
 }

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::value_parser;
@@ -51,11 +50,11 @@ Examples:
   mainspring journal append events < events.log
   mainspring subscribe orders | mainspring journal append orders
 
-Exit status: 0 if all lines are on the disk, 1 if not, 2 for wrong usage, and 129, 130 or 143 after a
-signal. After an early end, the message tells how many lines are on the disk.";
+Exit status: 0 if all lines are on the disk, 1 if not, 2 for wrong usage, and 129, 130 or 143
+after a signal. After an early end, the message tells how many lines are on the disk.";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {
-    let signals = catch_signals().map_err(Error::Input)?;
+    let signals = StopSignals::catch().map_err(Error::Input)?;
     let builder = Journal::open(&args.folder, LINES, Raw)?;
     let stored = builder.stored_schema();
     if (&*stored.name, &*stored.codec) != (LINES, Raw.name()) {
@@ -83,12 +82,6 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
         say(format_args!("lines stored: {count}; the last number is {last}"));
     }
     Ok(())
-}
-
-fn catch_signals() -> io::Result<StopSignals> {
-    // A limit on the size of files is an error of the write then, and does not kill the process.
-    signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default())?;
-    StopSignals::catch()
 }
 
 fn spinner() -> ProgressBar {

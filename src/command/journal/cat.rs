@@ -18,7 +18,8 @@ use crate::command::values::number;
 /// Print the messages of a journal, one a line. A writer may run meanwhile.
 ///
 /// The lines of `append` are printed as they were stored, and so is JSON. Other messages are printed with escapes such
-/// as \x00.
+/// as \x00. Without --follow, it prints all that is on the disk when it starts. It also reads an archive: a folder with
+/// only some segments.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
@@ -45,13 +46,15 @@ Examples:
   mainspring journal cat events --after 1000 --follow
   mainspring journal cat book --json | jq 'select(.value.Order)'
 
-With --json, an object has `seq`, `time`, and one of `value` (JSON), `text`, `base64`, `tick` and `gap`.
+With --json, an object has `seq`, `time`, and one of `value` (JSON), `text`, `base64`, `tick` and
+`gap`.
 
-Exit status: 0 if all records were printed, 1 after damage or another error, 2 for wrong usage, and 141
-if the reader of the output has gone.";
+Exit status: 0 if all records were printed, 1 after damage or another error, 2 for wrong usage,
+and 141 if the reader of the output has gone.";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {
-    let mut reader = open(args)?;
+    let reader = open(args)?;
+    let mut reader = if args.follow { reader } else { reader.until_now()? };
     let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
     let printed = print_all(&mut reader, args, &mut out);
     // The records in front of an error are printed, too.

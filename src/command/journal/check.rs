@@ -1,19 +1,20 @@
 //! `mainspring journal check`: reads a whole journal, and moves damage aside.
 
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::value_parser;
-use indicatif::{HumanBytes, ProgressBar, ProgressFinish, ProgressStyle};
-use mainspring::journal::{self, Report, SegmentReport};
+use indicatif::HumanBytes;
+use mainspring::journal::{self, Repair, Report, SegmentReport};
 use serde_json::{Value, json};
 
 use super::Error;
-use crate::command::bar::draw_target;
+use super::output::{byte_progress, name_of};
 use crate::command::json::print_line;
 use crate::command::terminal::{Table, say};
 
-/// Read all segments and snapshots of a journal, check their sums, and print what they hold.
+/// Read all segments and snapshots of a journal, print what they hold, and say whether a service can start.
 ///
 /// It changes nothing, and a writer may run meanwhile. A torn last block is no damage: the next writer cuts it.
 #[derive(Debug, clap::Args)]
@@ -23,7 +24,7 @@ pub(super) struct Args {
     #[arg(value_name = "DIR", value_parser = value_parser!(PathBuf))]
     folder: PathBuf,
 
-    /// Move the first damage aside, with all records and snapshots behind it; stop the writer and all readers first
+    /// Move the damage aside, and keep all that a recovery can use; stop the writer and all readers first
     #[arg(long)]
     cut: bool,
 
@@ -37,63 +38,61 @@ Examples:
   mainspring journal check book
   mainspring journal check book --cut
 
---cut deletes nothing: the files stay in the folder, with .cut-1 behind their names. The next writer
-uses the numbers behind the cut again.
+--cut deletes nothing: the files stay in the folder, with .cut-1 behind their names. Damage that a
+snapshot covers goes with all before it. Other damage goes with all behind it, and the next writer
+uses those numbers again. Without --cut, the command says what a cut would do.
 
-Exit status: 0 if the journal is intact, 1 if it had damage (also with --cut) or cannot be read, and 2
-for wrong usage.";
+Exit status: 0 if the journal is intact, 1 if it had damage (also with --cut) or cannot be read,
+and 2 for wrong usage. A pruned log without a snapshot is intact, so for a service also read
+`can_start` of --json.";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {
-    let bar = bar();
-    let progress = |read, total| {
-        bar.set_length(total);
-        bar.set_position(read);
-    };
     let (report, moved) = if args.cut {
-        journal::cut(&args.folder, progress).map(|cut| (cut.report, cut.moved))?
+        match journal::cut(&args.folder, byte_progress()) {
+            Err(error) if error.is_damage() => return Err(Error::NotCut(error)),
+            cut => cut.map(|cut| (cut.report, cut.moved))?,
+        }
     } else {
-        (journal::check(&args.folder, progress)?, Vec::new())
+        (journal::check(&args.folder, byte_progress())?, Vec::new())
     };
-    drop(bar);
 
-    let printed =
-        if args.json { print_line(&object(&report, &moved)) } else { print(&report, &moved) };
-    if report.damage.is_empty() {
-        return printed.map_err(Error::Output);
-    }
+    let printed = if args.json {
+        print_line(&object(&report, &moved))
+    } else {
+        print(&report, &moved, args.cut)
+    };
+    let Some(repair) = report.repair else { return printed.map_err(Error::Output) };
 
     report.damage.iter().for_each(|damage| say(format_args!("damage: {damage}")));
-    if args.cut {
-        return Err(Error::Cut(report.last()));
+    if let Some((seq, _)) = &report.covered_by {
+        say(format_args!("note: the snapshot {seq} covers the damage in front of it"));
     }
-    if let Some((seq, segment)) = &report.covered_by {
-        say(format_args!(
-            "note: the snapshot {seq} covers the damage. To keep the newer records, do not cut: \
-             move the segments before {} away, and check again",
-            name_of(segment)
-        ));
-    }
-    Err(Error::Damaged)
+    Err(if args.cut {
+        Error::Cut(repair, report.last())
+    } else {
+        Error::Damaged(repair, report.last())
+    })
 }
 
-fn bar() -> ProgressBar {
-    let style = ProgressStyle::with_template("{bar:30} {bytes} of {total_bytes}, {eta} left");
-    ProgressBar::with_draw_target(None, draw_target())
-        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
-        .with_finish(ProgressFinish::AndClear)
-}
-
-fn name_of(file: &Path) -> String {
-    file.file_name().unwrap_or_default().to_string_lossy().into_owned()
-}
-
-fn print(report: &Report, moved: &[PathBuf]) -> io::Result<()> {
+fn print(report: &Report, moved: &[PathBuf], is_cut: bool) -> io::Result<()> {
     let header = ["segment", "schema", "codec", "records", "last", "size", "from", "to"];
     let mut table = Table::new(&header, 3..6);
     report.segments.iter().for_each(|segment| table.add_row(row(segment)));
 
     let mut out = io::stdout().lock();
     writeln!(out, "{table}\n")?;
+    match &report.obstacle {
+        // The report is from before the cut.
+        _ if is_cut && report.repair.is_some() => {}
+        None => writeln!(out, "a service can start from this folder")?,
+        Some(journal::Error::Pruned { .. }) => {
+            writeln!(
+                out,
+                "a service cannot start from this folder: no snapshot covers the pruned records"
+            )?;
+        }
+        Some(cause) => writeln!(out, "a service cannot start from this folder: {cause}")?,
+    }
     let sum = |count: fn(&SegmentReport) -> u64| report.segments.iter().map(count).sum::<u64>();
     let (records, gaps) = (sum(|it| it.records), sum(|it| it.gaps));
     writeln!(out, "records: {records}; gaps among them: {gaps}; last number: {}", report.last())?;
@@ -104,11 +103,19 @@ fn print(report: &Report, moved: &[PathBuf]) -> io::Result<()> {
         let numbers: Vec<_> = report.snapshots.iter().map(ToString::to_string).collect();
         writeln!(out, "snapshots: {}", numbers.join(", "))?;
     }
+    if let millis @ 1.. = report.clock_lead.as_millis() as u64 {
+        let lead = humantime::format_duration(Duration::from_millis(millis));
+        writeln!(out, "clock lead: the last record is {lead} ahead of this machine's clock")?;
+    }
     if report.torn_bytes > 0 {
         writeln!(out, "torn tail: {} bytes, which the next writer cuts", report.torn_bytes)?;
     }
     if !report.unread.is_empty() {
-        writeln!(out, "segments behind the damage, which were not read: {}", report.unread.len())?;
+        writeln!(
+            out,
+            "segments behind the damage, which are not in the table: {}",
+            report.unread.len()
+        )?;
     }
     moved.iter().try_for_each(|file| writeln!(out, "moved aside: {}", name_of(file)))?;
     if report.damage.is_empty() { writeln!(out, "no damage") } else { Ok(()) }
@@ -147,8 +154,17 @@ fn object(report: &Report, moved: &[PathBuf]) -> Value {
     };
     let cover =
         |(seq, segment): &(_, PathBuf)| json!({"snapshot": seq, "segment": name_of(segment)});
+    let repair = |repair| match repair {
+        Repair::Lossless => "lossless",
+        Repair::Lossy => "lossy",
+        _ => "useless",
+    };
     json!({
         "last": report.last(),
+        "can_start": report.can_start(),
+        "obstacle": report.obstacle.as_ref().map(ToString::to_string),
+        "repair": report.repair.map(repair),
+        "clock_lead_seconds": report.clock_lead.as_secs_f64(),
         "segments": Vec::from_iter(report.segments.iter().map(segment)),
         "snapshots": report.snapshots,
         "torn_bytes": report.torn_bytes,

@@ -4,9 +4,11 @@ use std::fmt;
 use std::io::{self, ErrorKind};
 
 use mainspring::Seq;
-use mainspring::journal::{self, RECORD_BYTES_MAX, Schema};
+use mainspring::journal::{self, RECORD_BYTES_MAX, Repair, Schema};
 
 use crate::command::signal::Signal;
+
+const RESTORE: &str = "a service can start only with files from a backup";
 
 #[derive(Debug)]
 pub(crate) enum Error {
@@ -20,10 +22,14 @@ pub(crate) enum Error {
     Signal(Signal),
     /// `append` has ended early. So many lines are on the disk.
     Stored(u64, Box<Self>),
-    /// `check` has found damage, and has printed it.
-    Damaged,
-    /// `check` has cut the journal after this number.
-    Cut(Seq),
+    /// `check` has found damage, and has printed it. A cut would end the journal at this number.
+    Damaged(Repair, Seq),
+    /// `check` has cut the journal, which ends at this number now.
+    Cut(Repair, Seq),
+    /// `check` has refused to cut.
+    NotCut(journal::Error),
+    /// `copy` cannot continue the journal that its target has, for this reason.
+    OtherCopy(&'static str),
 }
 
 impl Error {
@@ -55,7 +61,7 @@ impl fmt::Display for Error {
                 write!(f, "{error}. `mainspring journal check` tells more")
             }
             Self::Journal(error @ journal::Error::Pruned { .. }) => {
-                write!(f, "{error}. Without --after, the output begins behind them")
+                write!(f, "{error}. A new `cat` without --after begins behind them")
             }
             Self::Journal(journal::Error::Io { file, source, .. })
                 if matches!(source.kind(), ErrorKind::NotADirectory | ErrorKind::AlreadyExists) =>
@@ -77,8 +83,22 @@ impl fmt::Display for Error {
                 write!(f, "{cause}; lines that are on the disk: at least {lines}")
             }
             Self::Stored(lines, cause) => write!(f, "{cause}; lines that are on the disk: {lines}"),
-            Self::Damaged => f.write_str("the journal is damaged; --cut moves the damage aside"),
-            Self::Cut(last) => {
+            Self::Damaged(Repair::Lossless, last) => write!(
+                f,
+                "the journal is damaged; --cut moves the damage aside, and it still ends at number {last}"
+            ),
+            Self::Damaged(Repair::Lossy, last) => write!(
+                f,
+                "the journal is damaged; --cut moves the damage aside, and gives up the records \
+                 after number {last}. A backup may have them"
+            ),
+            Self::Damaged(..) => write!(f, "the journal is damaged; {RESTORE}"),
+            Self::NotCut(damage) => write!(f, "nothing was changed: {damage}; {RESTORE}"),
+            Self::OtherCopy(cause) => {
+                write!(f, "{cause}. Check the order of FROM and TO, or copy into a new folder")
+            }
+            Self::Cut(Repair::Useless, _) => write!(f, "the damage is moved aside, but {RESTORE}"),
+            Self::Cut(_, last) => {
                 write!(f, "the journal was damaged; it is intact now, and ends at number {last}")
             }
         }

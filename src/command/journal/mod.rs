@@ -1,14 +1,20 @@
-//! `mainspring journal`: stores lines in a journal, and prints or checks any journal.
+//! `mainspring journal`: stores lines in a journal, and prints, checks, copies or prunes any journal.
 //!
 //! | file | has |
 //! |---|---|
 //! | `error.rs` | why a subcommand fails |
-//! | `append.rs`, `cat.rs`, `check.rs` | one subcommand each |
+//! | `output.rs` | what they show in the same way |
+//! | `append.rs`, `cat.rs`, `check.rs`, `copy.rs`, `prune.rs` | one subcommand each |
 
 mod append;
 mod cat;
 mod check;
+mod copy;
 mod error;
+mod output;
+mod prune;
+
+use std::sync::Arc;
 
 use clap::Subcommand;
 
@@ -17,7 +23,7 @@ pub(super) use error::Error;
 /// The schema of the journals that `append` writes. Each message is a line without its line feed.
 const LINES: &str = "lines/1";
 
-/// Store lines on disk in one order; print, follow or check a journal.
+/// Store lines on disk in one order; print, follow, check, back up or prune a journal.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
@@ -30,18 +36,25 @@ enum Action {
     Append(append::Args),
     Cat(cat::Args),
     Check(check::Args),
+    Copy(copy::Args),
+    Prune(prune::Args),
 }
 
 const AFTER_HELP: &str = "\
 Examples:
   seq 1000 | mainspring journal append numbers     store lines in the folder `numbers`
   mainspring journal cat numbers --after 990       print the last ten again
-  mainspring journal check numbers                 read everything, and report damage";
+  mainspring journal check numbers                 read everything, and report damage
+  mainspring journal copy numbers backup           back it up, also beside a writer";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {
+    // A limit on the size of files is an error of the write then, and does not kill the process.
+    signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default()).ok();
     match &args.action {
         Action::Append(args) => append::run(args),
         Action::Cat(args) => cat::run(args),
         Action::Check(args) => check::run(args),
+        Action::Copy(args) => copy::run(args),
+        Action::Prune(args) => prune::run(args),
     }
 }

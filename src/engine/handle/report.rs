@@ -22,9 +22,9 @@ pub struct Closing {
     pub discarded: u64,
     /// How many messages were dropped with their receivers before the close began.
     ///
-    /// A receiver that was dropped while it had unread messages is the cause, also if its thread has panicked. What a
-    /// removed member of a group has missed is not counted: see
-    /// [`ReceiverStats::missed`](crate::ReceiverStats::missed).
+    /// A receiver that was dropped while it had unread messages is the cause, also if its thread has panicked. So is a
+    /// journal that has failed before it had stored them. What a removed member of a group has missed is not counted:
+    /// see [`ReceiverStats::missed`](crate::ReceiverStats::missed).
     #[cfg_attr(feature = "serde", serde(default))]
     pub discarded_before: u64,
 }

@@ -2,8 +2,11 @@
 //!
 //! After an error, the caller drops the appender. A sync that has failed must not be tried again: the system may have
 //! marked the pages as clean, and the second sync would succeed without them.
+//!
+//! No write or sync reports that the file was deleted, replaced or truncated. So the appender checks that after each
+//! sync: by the file's name, and by the last bytes of this block and of the one before.
 
-use super::folder::{File, Folder, HeadFile, segment_name};
+use super::folder::{File, Folder, HeadFile, POLL, Presence, segment_name};
 use super::format::{BlockBuffer, Head, Id, SegmentHeader, Time};
 use super::segment::Position;
 use crate::journal::entry::Schema;
@@ -16,6 +19,7 @@ const ZEROS_AHEAD: u64 = 256 << 10;
 /// The zeros are written page by page. A large write can get a large page of the cache, which each sync would write
 /// whole.
 static ZEROS: [u8; 4096] = [0; _];
+const WITNESS_BYTES: usize = 32;
 
 /// The end of a journal, open for writing.
 pub(in crate::journal) struct Appender {
@@ -26,6 +30,8 @@ pub(in crate::journal) struct Appender {
     end: Position,
     /// The size of the file, with the zeros ahead.
     size: u64,
+    /// The last bytes before the end.
+    witness: Witness,
     head_file: HeadFile,
 }
 
@@ -37,20 +43,36 @@ impl Appender {
         file: File,
         end: Position,
     ) -> Result<Self> {
-        let head_file = folder.reset_head(header.id, head_at(&header, end))?;
-        Ok(Self { folder, header, file, end, size: end.offset, head_file })
+        let witness = Witness::read(&file, end.offset)?;
+        let head_file = folder.reset_head(header.id, end.head_in(&header))?;
+        Ok(Self { folder, header, file, end, size: end.offset, witness, head_file })
+    }
+
+    /// Takes the lock for this process alone. Fails if the other process of a fork writes, or has written.
+    pub(super) fn claim(&self) -> Result {
+        self.folder.claim_lock()?;
+        if self.head_file.read_once()? == Some(self.head()) {
+            Ok(())
+        } else {
+            Err(self.folder.in_use())
+        }
     }
 
     pub(in crate::journal) fn id(&self) -> Id {
         self.header.id
     }
 
-    pub(in crate::journal) fn schema(&self) -> &Schema {
+    pub(super) fn schema(&self) -> &Schema {
         &self.header.schema
     }
 
     pub(in crate::journal) fn head(&self) -> Head {
-        head_at(&self.header, self.end)
+        self.end.head_in(&self.header)
+    }
+
+    /// Whether the segment has a record.
+    pub(super) fn has_records(&self) -> bool {
+        self.end.last > self.header.after
     }
 
     /// Returns the time of the last record.
@@ -59,19 +81,24 @@ impl Appender {
     }
 
     /// Writes a block, and syncs it. Begins a new segment first if this one has reached `segment_bytes`.
+    ///
+    /// `synced` is called before the last checks, so the call can still fail after it.
     pub(in crate::journal) fn append(
         &mut self,
         block: &mut BlockBuffer,
+        time: Time,
         segment_bytes: u64,
+        synced: impl FnOnce(),
     ) -> Result {
-        if self.end.offset >= segment_bytes && self.end.last > self.header.after {
-            self.begin_segment(self.header.schema.clone())?;
+        if self.end.offset >= segment_bytes && self.has_records() {
+            self.roll()?;
         }
 
-        let time = self.end.time.max(self.folder.now().into());
         let offset = self.end.offset;
         let end = Position { offset: offset + block.len() as u64, last: block.last(), time };
-        self.file.write(offset, block.seal(offset, time, self.header.seed()))?;
+        let bytes = block.seal(offset, time, self.header.seed());
+        let witness = Witness::of(offset, bytes);
+        self.file.write(offset, bytes)?;
         if end.offset > self.size {
             self.size = end.offset;
             if block.len() < SMALL_BLOCK_BYTES {
@@ -79,9 +106,49 @@ impl Appender {
             }
         }
         self.file.sync()?;
+        synced();
 
-        self.end = end;
-        self.head_file.write(self.head())
+        self.check_segment(end.offset, [self.witness, witness])?;
+        let is_new_second = time.second() != self.end.time.second();
+        (self.end, self.witness) = (end, witness);
+        self.head_file.write(self.head())?;
+        // No record depends on the head, so it is not worth a call for each block.
+        if is_new_second { self.restore_head() } else { Ok(()) }
+    }
+
+    /// Fails unless the name of the segment still leads to a file with all bytes up to `end`.
+    fn check_segment(&self, end: u64, witnesses: [Witness; 2]) -> Result {
+        let is_whole = match self.file.presence()? {
+            Presence::InPlace { size } => size >= end && Witness::are_in(witnesses, &self.file)?,
+            Presence::Replaced => false,
+            Presence::Deleted => return Err(self.folder.missing(self.header.after)),
+        };
+        if is_whole { Ok(()) } else { Err(Error::Replaced { file: self.file.path.clone() }) }
+    }
+
+    /// Writes the head again if it was deleted or replaced.
+    fn restore_head(&mut self) -> Result {
+        if !self.head_file.is_in_place()? {
+            match self.folder.reset_head(self.id(), self.head()) {
+                Err(error) if error.lacks_descriptors() => {}
+                file => self.head_file = file?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Begins the next segment. Without a free descriptor, this one grows for as long as its offsets last.
+    fn roll(&mut self) -> Result {
+        loop {
+            match self.begin_segment(self.header.schema.clone()) {
+                Err(error) if error.lacks_descriptors() => {}
+                result => return result,
+            }
+            if u32::try_from(self.end.offset).is_ok() {
+                return Ok(());
+            }
+            self.folder.pause(POLL);
+        }
     }
 
     fn write_zeros(&mut self, end: u64) -> Result {
@@ -99,11 +166,13 @@ impl Appender {
     }
 
     /// Begins a segment after the last record. It replaces the current one if that has no record.
-    pub(in crate::journal) fn begin_segment(&mut self, schema: Schema) -> Result {
+    pub(super) fn begin_segment(&mut self, schema: Schema) -> Result {
+        self.check_segment(self.end.offset, [self.witness; 2])?;
         let Position { last, time, .. } = self.end;
         let header = SegmentHeader { id: self.header.id, after: last, time, schema };
         self.file = create_segment(&self.folder, &header)?;
         self.end = Position::first_of(&header);
+        self.witness = Witness::of(0, &header.encode());
         (self.header, self.size) = (header, self.end.offset);
 
         // After a loss of power, the head must not name a segment that was pruned.
@@ -112,11 +181,9 @@ impl Appender {
     }
 
     /// Removes the zeros ahead, and syncs the head. So any later loss of a block is known to be damage.
-    ///
-    /// Fails if the segment was deleted meanwhile, which no write or sync reports.
-    pub(in crate::journal) fn finish(self) -> Result {
-        let after = self.header.after;
-        self.folder.open_file(&segment_name(after))?.ok_or_else(|| self.folder.missing(after))?;
+    pub(in crate::journal) fn finish(mut self) -> Result {
+        self.check_segment(self.end.offset, [self.witness; 2])?;
+        self.restore_head()?;
         self.file.truncate(self.end.offset)?;
         self.head_file.sync()
     }
@@ -126,6 +193,52 @@ pub(super) fn create_segment(folder: &Folder, header: &SegmentHeader) -> Result<
     folder.create(&segment_name(header.after), |file| file.write(0, &header.encode()))
 }
 
-fn head_at(header: &SegmentHeader, end: Position) -> Head {
-    Head { segment: header.after, offset: end.offset, last: end.last }
+/// Some bytes of a segment, among them the last one that is not zero.
+///
+/// A write behind a truncation restores the file's size, and fills the hole with zeros. These bytes reveal that.
+#[derive(Clone, Copy)]
+struct Witness {
+    offset: u64,
+    bytes: [u8; WITNESS_BYTES],
+    len: usize,
+}
+
+impl Witness {
+    /// Takes the witness of bytes that the file has at this offset.
+    fn of(offset: u64, written: &[u8]) -> Self {
+        // Whole chunks of zeros are passed over quickly.
+        let zeros =
+            written.rchunks_exact(WITNESS_BYTES).take_while(|it| **it == [0; WITNESS_BYTES]);
+        let end = written.len() - zeros.count() * WITNESS_BYTES;
+        let len = end.min(WITNESS_BYTES);
+        let mut bytes = [0; WITNESS_BYTES];
+        bytes[..len].copy_from_slice(&written[end - len..end]);
+        Self { offset: offset + (end - len) as u64, bytes, len }
+    }
+
+    /// Takes the witness of all bytes before `end`.
+    fn read(file: &File, mut end: u64) -> Result<Self> {
+        let mut bytes = [0; 8 * WITNESS_BYTES];
+        loop {
+            let start = end.saturating_sub(bytes.len() as u64);
+            let len = file.read(start, &mut bytes[..(end - start) as usize])?;
+            let witness = Self::of(start, &bytes[..len]);
+            if witness.len > 0 || start == 0 {
+                return Ok(witness);
+            }
+            end = start;
+        }
+    }
+
+    /// Whether the file has both witnesses. Those of a small block take one read.
+    fn are_in([first, second]: [Self; 2], file: &File) -> Result<bool> {
+        let mut buffer = [0; 2048];
+        let distance = (second.offset - first.offset) as usize;
+        let Some(found) = buffer.get_mut(..distance + second.len) else {
+            return Ok(Self::are_in([first; 2], file)? && Self::are_in([second; 2], file)?);
+        };
+        file.read(first.offset, found)?;
+        Ok(found.starts_with(&first.bytes[..first.len])
+            && found.ends_with(&second.bytes[..second.len]))
+    }
 }

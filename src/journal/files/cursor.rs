@@ -2,13 +2,17 @@
 //!
 //! The name of a segment is the last number before it. So the cursor finds the next segment by its own last number, and
 //! notices each one that is missing. After an error it stays where it was.
+//!
+//! A restore or a cut can give the same numbers to other records. So after each read of its file, the cursor checks
+//! that the file still has the block before.
 
 use std::ops::Range;
 use std::time::SystemTime;
 
-use super::folder::{Folder, HeadFile};
+use super::folder::Folder;
 use super::format::{Head, Id, take_record};
 use super::segment::Segment;
+use super::shapes::MessageType;
 use crate::Seq;
 use crate::journal::entry::{Entry, Record, Schema};
 use crate::journal::error::{Error, Result};
@@ -17,8 +21,10 @@ use crate::journal::error::{Error, Result};
 pub(in crate::journal) struct Cursor {
     folder: Folder,
     segment: Segment,
-    /// The schema that each segment has to have, if any.
-    expected: Option<Schema>,
+    /// The type that each segment has to fit, if any.
+    expected: Option<MessageType>,
+    /// Whether a writer can still replace the segment, as one with another schema does while that is empty.
+    is_replaceable: bool,
     /// The number of the last record that was returned, or the one after which the reader has begun.
     returned: Seq,
     /// The number of the last record that was returned or passed over.
@@ -41,7 +47,7 @@ impl Cursor {
     /// Opens the segment that has the records after this number.
     pub(in crate::journal) fn open(
         folder: Folder,
-        expected: Option<Schema>,
+        expected: Option<MessageType>,
         after: Seq,
     ) -> Result<Self> {
         let segment = folder.open_listed(|listing| {
@@ -51,24 +57,50 @@ impl Cursor {
         })?;
         check_schema(&segment, expected.as_ref(), after)?;
         let (passed, time) = (segment.position.last, segment.position.time.into());
-        Ok(Self { folder, segment, expected, returned: after, passed, records: 0..0, time })
+        Ok(Self {
+            folder,
+            segment,
+            expected,
+            is_replaceable: true,
+            returned: after,
+            passed,
+            records: 0..0,
+            time,
+        })
+    }
+
+    /// The writer of this process has begun its segment, and replaces none.
+    pub(in crate::journal) fn trust_segment(&mut self) {
+        self.is_replaceable = false;
+    }
+
+    /// Compares the reader's type with that of its first records, and reads up to them. From then on, the cursor
+    /// notices it if the history before them changes.
+    pub(super) fn begin(&mut self, head: &Head) -> Result {
+        let start = self.segment.header.after;
+        if let Some(expected) = self.expected.as_ref().filter(|it| it.shape.is_some())
+            && let Some(after) =
+                self.folder.list()?.shapes.into_iter().rfind(|it| *it <= start && *it < head.last)
+        {
+            expected.compare(&self.folder, self.id(), after)?;
+        }
+        if self.returned > start {
+            self.read_in_segment(head)?;
+        }
+        Ok(())
     }
 
     pub(in crate::journal) fn folder(&self) -> &Folder {
         &self.folder
     }
 
-    fn id(&self) -> Id {
+    pub(super) fn id(&self) -> Id {
         self.segment.header.id
     }
 
-    pub(in crate::journal) fn open_head(&self) -> Result<HeadFile> {
-        if let Some(file) = self.folder.open_head(self.id())? {
-            return Ok(file);
-        }
-        // The writer may have created the head since, and may have written a block.
-        let error = self.segment.without_head(&self.folder)?;
-        self.folder.open_head(self.id())?.ok_or(error)
+    /// Returns the error for a head that was not found.
+    pub(super) fn without_head(&self) -> Result<Error> {
+        self.segment.without_head(&self.folder)
     }
 
     pub(in crate::journal) fn returned(&self) -> Seq {
@@ -79,13 +111,16 @@ impl Cursor {
         &self.segment.header.schema
     }
 
-    /// Finds the next record, and stays in front of it. The head lies beyond what was returned.
+    /// Whether the current block has a record to return.
+    #[inline]
+    pub(in crate::journal) fn has_block(&self) -> bool {
+        !self.records.is_empty()
+    }
+
+    /// Finds the next record of the current block, and stays in front of it.
     #[inline(always)]
-    pub(in crate::journal) fn find(&mut self, head: &Head) -> Result<Found> {
+    pub(in crate::journal) fn find(&mut self) -> Result<Found> {
         loop {
-            if self.records.is_empty() {
-                self.read_block(head)?;
-            }
             let mut body = &self.segment.buffer()[self.records.clone()];
             let last = self.segment.position.last;
             // Only a faulty writer can have given a valid sum to other bytes.
@@ -126,28 +161,78 @@ impl Cursor {
         Error::Damaged { file, offset: self.segment.before.offset, after: self.passed }
     }
 
-    /// Reads the next block that has records to return.
-    fn read_block(&mut self, head: &Head) -> Result {
-        // A writer with another schema replaces a segment as long as that is empty.
-        if self.segment.position.last == self.segment.header.after {
+    /// Reads the next block that has records to return. The head lies beyond what was returned.
+    pub(in crate::journal) fn read_block(&mut self, head: &Head) -> Result {
+        if self.is_replaceable && self.segment.is_at_start() {
             self.open_segment(self.segment.header.after)?;
         }
+        match self.read_on(head) {
+            // A restore may have replaced the file.
+            Err(error) if error.is_damage() => self.reopen().and_then(|()| self.read_on(head)),
+            result => result,
+        }
+    }
 
-        loop {
-            let start = self.segment.header.after;
-            let limit = if start == head.segment { head.offset } else { u64::MAX };
-            if let Some(records) = self.segment.next_block(limit, self.returned)? {
-                self.passed = self.segment.before.last;
-                (self.records, self.time) = (records, self.segment.position.time.into());
-                return Ok(());
-            }
+    /// Reads all blocks up to the head, only for their sums.
+    pub(super) fn check_up_to(mut self, head: &Head) -> Result {
+        while self.returned < head.last {
+            self.read_on(head)?;
+            self.returned = self.segment.position.last;
+        }
+        Ok(())
+    }
 
-            let last = self.segment.position.last;
-            if start >= head.segment || last == start {
+    fn read_on(&mut self, head: &Head) -> Result {
+        while !self.read_in_segment(head)? {
+            if self.segment.header.after >= head.segment || self.segment.is_at_start() {
                 return Err(self.segment.damaged());
             }
-            self.open_segment(last)?;
+            self.open_segment(self.segment.position.last)?;
         }
+        Ok(())
+    }
+
+    /// Returns false if the segment has no further good block. Damage in front of the reader's start does not count.
+    fn read_in_segment(&mut self, head: &Head) -> Result<bool> {
+        let segment = &mut self.segment;
+        let limit = if segment.header.after == head.segment { head.offset } else { u64::MAX };
+        let (position, known, reads) = (segment.position, segment.last_block, segment.reads());
+        let mut records = segment.next_block(limit, self.returned)?;
+        while records.is_none() && segment.skip_damage(self.returned)? {
+            records = segment.next_block(limit, self.returned)?;
+        }
+
+        if segment.reads() != reads {
+            let is_same = segment.has(known);
+            if !matches!(is_same, Ok(true)) {
+                segment.move_to(position);
+                segment.last_block = known;
+                return is_same.and_then(|_| Err(segment.diverged()));
+            }
+        }
+        let Some(records) = records else { return Ok(false) };
+        self.passed = segment.before.last;
+        (self.records, self.time) = (records, segment.position.time.into());
+        Ok(true)
+    }
+
+    /// Opens the segment again by its name. Fails unless the folder still has the history that was read.
+    pub(super) fn reopen(&mut self) -> Result {
+        let name = self.segment.header.after;
+        let Some(found) = Segment::open(&self.folder, name, Some(self.id()))? else {
+            return match self.folder.list()?.segments.first() {
+                Some(&first) if first > name => Ok(()),
+                Some(_) => Err(self.folder.missing(name)),
+                None => Err(self.folder.no_journal()),
+            };
+        };
+        if found.header.time != self.segment.header.time || !found.has(self.segment.last_block)? {
+            return Err(found.diverged());
+        }
+        if found.header == self.segment.header {
+            self.segment.take_file_of(found);
+        }
+        Ok(())
     }
 
     /// Goes on in the segment of this name.
@@ -158,15 +243,21 @@ impl Cursor {
                 _ => self.segment.loss(&self.folder)?,
             });
         };
+        if !self.segment.position.leads_to(&segment.header) {
+            return Err(segment.diverged());
+        }
         check_schema(&segment, self.expected.as_ref(), after)?;
+        if let Some(expected) = &self.expected {
+            expected.compare(&self.folder, self.id(), after)?;
+        }
         self.segment = segment;
         Ok(())
     }
 }
 
-fn check_schema(segment: &Segment, expected: Option<&Schema>, after: Seq) -> Result {
+fn check_schema(segment: &Segment, expected: Option<&MessageType>, after: Seq) -> Result {
     let found = &segment.header.schema;
-    match expected {
+    match expected.map(|it| &it.schema) {
         Some(expected) if expected != found => Err(Error::OtherSchema {
             expected: expected.clone().into(),
             found: found.clone().into(),

@@ -10,7 +10,7 @@ use std::{fmt, path};
 
 use parking_lot::Mutex;
 
-use super::disk::{Disk, DiskFile, SystemDisk};
+use super::disk::{Disk, DiskFile, SystemDisk, ignore_read_only};
 use super::format::{Head, Id};
 use crate::Seq;
 use crate::journal::error::{Error, Result};
@@ -18,14 +18,17 @@ use crate::journal::error::{Error, Result};
 pub(super) const HEAD: &str = "head";
 const SEGMENT: &str = ".log";
 const SNAPSHOT: &str = ".snapshot";
+const SHAPE: &str = ".shape";
 const TEMPORARY: &str = ".tmp";
 /// The digits of the number in a name. With leading zeros, the names sort as the numbers do.
 const DIGITS: usize = 20;
 
 /// How long a reader in another process pauses between two looks at the head.
-const POLL: Duration = Duration::from_millis(1);
+pub(in crate::journal) const POLL: Duration = Duration::from_millis(1);
 /// A read of the head is torn while the writer is suspended in its write. After so many polls, the head is damaged.
 const TORN_READS_MAX: usize = 1000;
+/// The bytes that are copied or summed at a time.
+pub(super) const PIECE_BYTES: usize = 256 << 10;
 
 pub(super) fn segment_name(after: Seq) -> String {
     format!("{:0DIGITS$}{SEGMENT}", after.get())
@@ -33,6 +36,10 @@ pub(super) fn segment_name(after: Seq) -> String {
 
 pub(super) fn snapshot_name(seq: Seq) -> String {
     format!("{:0DIGITS$}{SNAPSHOT}", seq.get())
+}
+
+pub(super) fn shape_name(after: Seq) -> String {
+    format!("{:0DIGITS$}{SHAPE}", after.get())
 }
 
 /// Returns the number in a name with this ending.
@@ -47,6 +54,7 @@ fn number_in(name: &str, ending: &str) -> Option<Seq> {
 pub(super) struct Listing {
     pub(super) segments: Vec<Seq>,
     pub(super) snapshots: Vec<Seq>,
+    pub(super) shapes: Vec<Seq>,
     /// Files whose creation was not finished.
     pub(super) temporary: Vec<String>,
     /// The head, the lock, and files that are no part of the journal.
@@ -56,8 +64,22 @@ pub(super) struct Listing {
 impl Listing {
     /// Whether the folder has nothing of a journal.
     pub(super) fn is_empty(&self) -> bool {
-        let has_head = self.others.iter().any(|name| name == HEAD);
-        self.segments.is_empty() && self.snapshots.is_empty() && !has_head
+        self.segments.is_empty() && self.snapshots.is_empty() && !self.has(HEAD)
+    }
+
+    /// Whether one of the other files has this name.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.others.iter().any(|other| other == name)
+    }
+
+    /// Whether a writer has saved or pruned since an earlier listing.
+    pub(super) fn has_moved_since(&self, before: &Self) -> bool {
+        self.segments.first() != before.segments.first() || self.snapshots != before.snapshots
+    }
+
+    /// Returns the segments behind the one of this name.
+    pub(super) fn segments_behind(&self, name: Option<Seq>) -> &[Seq] {
+        &self.segments[self.segments.partition_point(|other| Some(*other) <= name)..]
     }
 }
 
@@ -83,7 +105,7 @@ impl Folder {
     pub(in crate::journal) fn at(path: &Path) -> Result<Self> {
         let absolute =
             path::absolute(path).map_err(|it| Error::of_call("find", path.into(), it))?;
-        Ok(Self::new(path, SystemDisk(absolute)))
+        Ok(Self::new(path, SystemDisk::new(absolute)))
     }
 
     pub(in crate::journal) fn path(&self) -> &Path {
@@ -98,9 +120,12 @@ impl Folder {
         self.disk.now()
     }
 
-    /// Pauses between two looks at the head.
-    pub(in crate::journal) fn pause(&self) {
-        self.disk.pause(POLL);
+    pub(in crate::journal) fn monotonic(&self) -> Duration {
+        self.disk.monotonic()
+    }
+
+    pub(in crate::journal) fn pause(&self, time: Duration) {
+        self.disk.pause(time);
     }
 
     pub(super) fn no_journal(&self) -> Error {
@@ -128,15 +153,34 @@ impl Folder {
         self.disk.sync_parents().map_err(self.failed("sync the parents of"))
     }
 
-    pub(in crate::journal) fn lock(&self) -> Result<Lock> {
+    /// Takes the lock, which no fork shares.
+    pub(in crate::journal) fn lock_alone(&self) -> Result<Lock> {
+        let lock = self.lock()?;
+        self.claim_lock().map(|()| lock)
+    }
+
+    pub(super) fn lock(&self) -> Result<Lock> {
         let lock = self.disk.lock().map_err(self.failed("lock"))?;
-        lock.ok_or_else(|| Error::InUse { folder: self.path().into() })
+        lock.ok_or_else(|| self.in_use())
+    }
+
+    pub(super) fn claim_lock(&self) -> Result {
+        if self.disk.claim_lock().map_err(self.failed("lock"))? {
+            Ok(())
+        } else {
+            Err(self.in_use())
+        }
+    }
+
+    pub(super) fn in_use(&self) -> Error {
+        Error::InUse { folder: self.path().into() }
     }
 
     /// Lists the files. A folder that does not exist has none.
     pub(super) fn list(&self) -> Result<Listing> {
         let is_ours = |name: &str| {
-            name == HEAD || [SEGMENT, SNAPSHOT].iter().any(|it| number_in(name, it).is_some())
+            name == HEAD
+                || [SEGMENT, SNAPSHOT, SHAPE].iter().any(|it| number_in(name, it).is_some())
         };
         let mut listing = Listing::default();
         for name in found(self.disk.list()).map_err(self.failed("list"))?.unwrap_or_default() {
@@ -144,6 +188,8 @@ impl Folder {
                 listing.segments.push(after);
             } else if let Some(seq) = number_in(&name, SNAPSHOT) {
                 listing.snapshots.push(seq);
+            } else if let Some(after) = number_in(&name, SHAPE) {
+                listing.shapes.push(after);
             } else if name.strip_suffix(TEMPORARY).is_some_and(is_ours) {
                 listing.temporary.push(name);
             } else {
@@ -152,34 +198,67 @@ impl Folder {
         }
         listing.segments.sort();
         listing.snapshots.sort();
+        listing.shapes.sort();
         Ok(listing)
+    }
+
+    /// Lists the files, and fails unless they are those of a journal. Other programs have files named `head`, too.
+    pub(super) fn list_journal(&self) -> Result<Listing> {
+        let listing = self.list()?;
+        if listing.segments.is_empty() && listing.snapshots.is_empty() {
+            let size = self.open_file(HEAD)?.map(|file| file.size()).transpose()?;
+            if size != Some(Head::BYTES as u64) {
+                return Err(self.no_journal());
+            }
+        }
+        Ok(listing)
+    }
+
+    fn named(&self, name: &str, file: Box<dyn DiskFile>) -> File {
+        File { name: name.into(), path: self.path_of(name), file }
     }
 
     /// Opens a file for reading. None if it does not exist.
     pub(super) fn open_file(&self, name: &str) -> Result<Option<File>> {
         let file = found(self.disk.open(name)).map_err(self.failed_at("open", name))?;
-        Ok(file.map(|file| File { path: self.path_of(name), file }))
+        Ok(file.map(|file| self.named(name, file)))
     }
 
     pub(super) fn open_to_write(&self, name: &str) -> Result<File> {
         let file = self.disk.open_to_write(name).map_err(self.failed_at("open", name))?;
-        Ok(File { path: self.path_of(name), file })
+        Ok(self.named(name, file))
     }
 
     /// Creates a file durably, or replaces one. After a crash, the name has the whole new file, or what it had before.
     pub(super) fn create(&self, name: &str, fill: impl FnOnce(&File) -> Result) -> Result<File> {
+        let file = self.prepare(name, fill)?;
+        self.publish(name)?;
+        Ok(file)
+    }
+
+    /// Writes and syncs a file under its temporary name.
+    pub(super) fn prepare(&self, name: &str, fill: impl FnOnce(&File) -> Result) -> Result<File> {
         let temporary = format!("{name}{TEMPORARY}");
         self.remove(&temporary)?;
         let file = self.disk.create(&temporary).map_err(self.failed_at("create", &temporary))?;
-        let file = File { path: self.path_of(name), file };
+        let file = self.named(name, file);
         if let Err(error) = fill(&file).and_then(|()| file.sync()) {
             // The disk may need the space. If this fails, too, the next recovery removes the file.
             self.remove(&temporary).ok();
             return Err(error);
         }
-        self.rename(&temporary, name)?;
-        self.sync_names()?;
         Ok(file)
+    }
+
+    /// Gives a [prepared](Self::prepare) file its name, durably.
+    pub(super) fn publish(&self, name: &str) -> Result {
+        self.rename(&format!("{name}{TEMPORARY}"), name)?;
+        self.sync_names()
+    }
+
+    /// Removes the files whose creation was not finished.
+    pub(super) fn remove_temporary(&self, listing: &Listing) -> Result {
+        listing.temporary.iter().try_for_each(|name| self.remove(name))
     }
 
     pub(super) fn rename(&self, from: &str, to: &str) -> Result {
@@ -202,6 +281,11 @@ impl Folder {
     /// Opens the head for reading. None if it does not exist.
     pub(super) fn open_head(&self, id: Id) -> Result<Option<HeadFile>> {
         Ok(self.open_file(HEAD)?.map(|file| HeadFile { file, id }))
+    }
+
+    /// Reads the head while a writer may be writing it. None if it does not exist.
+    pub(super) fn read_head(&self, id: Id) -> Result<Option<Head>> {
+        self.open_head(id)?.map(|file| file.read(self)).transpose()
     }
 
     /// Writes the head durably. A file that exists stays the same one, since readers keep it open.
@@ -238,6 +322,7 @@ fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 
 /// An open file, whose errors have its name.
 pub(super) struct File {
+    pub(super) name: String,
     pub(super) path: PathBuf,
     file: Box<dyn DiskFile>,
 }
@@ -267,10 +352,64 @@ impl File {
     pub(super) fn sync(&self) -> Result {
         self.file.sync().map_err(self.failed("sync"))
     }
+
+    /// Syncs a file that this process has not written. It may be a link to a read-only disk.
+    pub(super) fn sync_found(&self) -> Result {
+        self.file.sync().or_else(ignore_read_only).map_err(self.failed("sync"))
+    }
+
+    pub(super) fn sync_for_reader(&self) -> Result<bool> {
+        self.file.sync_for_reader().map_err(self.failed("sync"))
+    }
+
+    /// Looks up what the name of the file leads to by now.
+    pub(super) fn presence(&self) -> Result<Presence> {
+        Ok(match found(self.file.size_under(&self.name)).map_err(self.failed("find"))? {
+            Some(Some(size)) => Presence::InPlace { size },
+            Some(None) => Presence::Replaced,
+            None => Presence::Deleted,
+        })
+    }
+
+    /// Gives the file the owner and the permissions of another one.
+    pub(super) fn take_access_of(&self, other: &Self) -> Result {
+        let Some(access) = other.file.access().map_err(other.failed("read"))? else {
+            return Ok(());
+        };
+        self.file.set_access(&access).map_err(self.failed("set the permissions of"))
+    }
+
+    /// Passes the bytes before `end` to `each` in pieces, each with its offset.
+    pub(super) fn read_pieces(
+        &self,
+        end: u64,
+        mut each: impl FnMut(u64, &[u8]) -> Result,
+    ) -> Result {
+        let mut buffer = vec![0; end.min(PIECE_BYTES as u64) as usize];
+        for offset in (0..end).step_by(PIECE_BYTES) {
+            let wanted = (end - offset).min(PIECE_BYTES as u64) as usize;
+            let len = self.read(offset, &mut buffer[..wanted])?;
+            each(offset, &buffer[..len])?;
+        }
+        Ok(())
+    }
+
+    /// Makes this empty file a copy of another one.
+    pub(super) fn fill_from(&self, other: &Self) -> Result {
+        self.take_access_of(other)?;
+        other.read_pieces(other.size()?, |offset, piece| self.write(offset, piece))
+    }
+}
+
+/// What has become of the name of an open file.
+pub(super) enum Presence {
+    InPlace { size: u64 },
+    Replaced,
+    Deleted,
 }
 
 /// The file that tells other processes how far the journal is synced.
-pub(in crate::journal) struct HeadFile {
+pub(super) struct HeadFile {
     file: File,
     id: Id,
 }
@@ -284,22 +423,19 @@ impl HeadFile {
     }
 
     /// Reads the head while a writer may be writing it.
-    pub(in crate::journal) fn read(&self, folder: &Folder) -> Result<Head> {
+    pub(super) fn read(&self, folder: &Folder) -> Result<Head> {
         for _ in 0..TORN_READS_MAX {
             if let Some(head) = self.read_once()? {
                 return Ok(head);
             }
-            folder.pause();
+            folder.pause(POLL);
         }
         Err(folder.damaged_head())
     }
 
-    /// Opens the file again, if it exists. It may have been replaced.
-    pub(in crate::journal) fn reopen(&mut self, folder: &Folder) -> Result {
-        if let Some(file) = folder.open_head(self.id)? {
-            *self = file;
-        }
-        Ok(())
+    /// Whether the file was neither deleted nor replaced.
+    pub(super) fn is_in_place(&self) -> Result<bool> {
+        Ok(matches!(self.file.presence()?, Presence::InPlace { .. }))
     }
 
     pub(super) fn write(&self, head: Head) -> Result {

@@ -10,9 +10,10 @@ use crate::base::varint;
 use crate::journal::entry::{RECORD_BYTES_MAX, Record, Schema};
 
 const SEGMENT_MAGIC: [u8; 8] = *b"MSPR-LOG";
-const SNAPSHOT_MAGIC: [u8; 8] = *b"MSPR-SNP";
+pub(super) const SNAPSHOT_MAGIC: [u8; 8] = *b"MSPR-SNP";
+pub(super) const SHAPE_MAGIC: [u8; 8] = *b"MSPR-SHP";
 const VERSION: u32 = 1;
-const SUM_BYTES: usize = 4;
+pub(super) const SUM_BYTES: usize = 4;
 
 /// The kinds of records, in the two lowest bits of a length.
 const MESSAGE: u64 = 0;
@@ -61,6 +62,12 @@ impl Seed {
 /// Nanoseconds since 1970, which last until the year 2554.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::journal) struct Time(u64);
+
+impl Time {
+    pub(super) fn second(self) -> u64 {
+        Duration::from_nanos(self.0).as_secs()
+    }
+}
 
 impl From<SystemTime> for Time {
     fn from(time: SystemTime) -> Self {
@@ -113,7 +120,7 @@ pub(super) enum Unreadable {
 }
 
 /// The beginning of a segment.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
     pub(super) id: Id,
     /// The last number before this segment, which is also its name.
@@ -163,10 +170,24 @@ impl SegmentHeader {
         };
         decode_rest().ok_or(Unreadable::Damaged)
     }
+
+    /// Reads a header of which one byte is wrong. Its sum tells the right value.
+    pub(super) fn correct(bytes: &mut [u8]) -> Option<Self> {
+        for index in 0..bytes.len() {
+            // After all values, the byte is as it was.
+            for _ in 0..=u8::MAX {
+                bytes[index] = bytes[index].wrapping_add(1);
+                if let Ok(header) = Self::decode(bytes) {
+                    return Some(header);
+                }
+            }
+        }
+        None
+    }
 }
 
 /// The beginning of a block.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct BlockHeader {
     pub(super) body_len: usize,
     /// The number of its last record.
@@ -177,6 +198,26 @@ pub(super) struct BlockHeader {
 
 impl BlockHeader {
     pub(super) const BYTES: usize = 32;
+
+    /// Returns the header for a body at this offset of its segment.
+    pub(super) fn encode(
+        body: &[u8],
+        last: Seq,
+        time: Time,
+        offset: u64,
+        seed: Seed,
+    ) -> [u8; Self::BYTES] {
+        let offset = u32::try_from(offset).expect("a block begins below 4 GiB");
+        let mut header = [0; Self::BYTES];
+        header[..4].copy_from_slice(&offset.to_le_bytes());
+        header[4..8].copy_from_slice(&(body.len() as u32).to_le_bytes());
+        header[8..16].copy_from_slice(&last.get().to_le_bytes());
+        header[16..24].copy_from_slice(&time.0.to_le_bytes());
+        header[24..28].copy_from_slice(&seed.sum(body).to_le_bytes());
+        let sum = seed.sum(&header[..28]);
+        header[28..].copy_from_slice(&sum.to_le_bytes());
+        header
+    }
 
     /// Reads the header that is at this offset of its segment. None unless it is valid there.
     #[inline]
@@ -256,14 +297,7 @@ impl BlockBuffer {
     /// Writes the header, and returns the whole block.
     pub(super) fn seal(&mut self, offset: u64, time: Time, seed: Seed) -> &[u8] {
         let (header, body) = self.bytes.split_at_mut(BlockHeader::BYTES);
-        let offset = u32::try_from(offset).expect("a segment ends below 4 GiB");
-        header[..4].copy_from_slice(&offset.to_le_bytes());
-        header[4..8].copy_from_slice(&(body.len() as u32).to_le_bytes());
-        header[8..16].copy_from_slice(&self.last.get().to_le_bytes());
-        header[16..24].copy_from_slice(&time.0.to_le_bytes());
-        header[24..28].copy_from_slice(&seed.sum(body).to_le_bytes());
-        let sum = seed.sum(&header[..28]);
-        header[28..].copy_from_slice(&sum.to_le_bytes());
+        header.copy_from_slice(&BlockHeader::encode(body, self.last, time, offset, seed));
         &self.bytes
     }
 
@@ -287,6 +321,28 @@ pub(super) fn take_record<'a>(body: &mut &'a [u8], before: Seq) -> Option<(Seq, 
     Some((Seq::new(before.get().checked_add(step)?), record))
 }
 
+/// What the body of a block holds.
+pub(super) struct Contents {
+    /// The last number before the block.
+    pub(super) after: Seq,
+    pub(super) records: u64,
+    pub(super) gaps: u64,
+}
+
+impl Contents {
+    /// Reads a body whose last record has this number. None if the bytes are no records.
+    pub(super) fn of(mut body: &[u8], last: Seq) -> Option<Self> {
+        let (mut steps, mut records, mut gaps) = (Seq::ZERO, 0, 0);
+        while !body.is_empty() {
+            let record;
+            (steps, record) = take_record(&mut body, steps)?;
+            records += 1;
+            gaps += u64::from(matches!(record, Record::Gap(_)));
+        }
+        Some(Self { after: Seq::new(last.get().checked_sub(steps.get())?), records, gaps })
+    }
+}
+
 /// How far a journal is synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::journal) struct Head {
@@ -300,12 +356,13 @@ pub(in crate::journal) struct Head {
 impl Head {
     pub(super) const BYTES: usize = 24 + SUM_BYTES;
 
-    pub(super) fn encode(&self, id: Id) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(Self::BYTES);
-        for number in [self.segment.get(), self.offset, self.last.get()] {
-            bytes.extend(number.to_le_bytes());
-        }
-        Seed::of(id).seal(bytes)
+    pub(super) fn encode(&self, id: Id) -> [u8; Self::BYTES] {
+        let numbers = [self.segment.get(), self.offset, self.last.get()].map(u64::to_le_bytes);
+        let mut bytes = [0; Self::BYTES];
+        let (fields, sum) = bytes.split_at_mut(Self::BYTES - SUM_BYTES);
+        fields.copy_from_slice(numbers.as_flattened());
+        sum.copy_from_slice(&Seed::of(id).sum(fields).to_le_bytes());
+        bytes
     }
 
     pub(super) fn decode(bytes: &[u8], id: Id) -> Option<Self> {
@@ -318,29 +375,41 @@ impl Head {
     }
 }
 
-/// Returns what stands in front of a snapshot's state, and what stands behind it.
-pub(super) fn frame_snapshot(id: Id, seq: Seq, state: &[u8]) -> (Vec<u8>, [u8; SUM_BYTES]) {
-    let front = [&SNAPSHOT_MAGIC[..], &VERSION.to_le_bytes(), &seq.get().to_le_bytes()].concat();
-    let sum = Seed(Seed::of(id).sum(&front)).sum(state);
-    (front, sum.to_le_bytes())
+/// What stands in front of the content of a snapshot or a shape. A [sum](Sum) stands behind it.
+#[derive(Clone, Copy)]
+pub(super) struct Frame {
+    pub(super) magic: [u8; 8],
+    pub(super) seq: Seq,
 }
 
-/// Returns the state within the bytes of the snapshot with this number.
-pub(super) fn unframe_snapshot(
-    id: Id,
-    seq: Seq,
-    mut bytes: Vec<u8>,
-) -> Result<Vec<u8>, Unreadable> {
-    let mut fields = Fields(&bytes);
-    fields.magic(SNAPSHOT_MAGIC)?;
-    let has_number = fields.u64() == Some(seq.get());
-    let start = bytes.len() - fields.0.len();
-    match Seed::of(id).unseal(&bytes).map(<[u8]>::len) {
-        Some(end) if has_number && end >= start => {
-            bytes.truncate(end);
-            bytes.drain(..start);
-            Ok(bytes)
-        }
-        _ => Err(Unreadable::Damaged),
+impl Frame {
+    pub(super) const BYTES: usize = 20;
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        [&self.magic[..], &VERSION.to_le_bytes(), &self.seq.get().to_le_bytes()].concat()
+    }
+
+    /// Fails unless a file begins with this frame.
+    pub(super) fn check(&self, bytes: &[u8]) -> Result<(), Unreadable> {
+        let mut fields = Fields(bytes);
+        fields.magic(self.magic)?;
+        if fields.u64() == Some(self.seq.get()) { Ok(()) } else { Err(Unreadable::Damaged) }
+    }
+}
+
+/// The sum of a file that is read or written in pieces.
+pub(super) struct Sum(Seed);
+
+impl Sum {
+    pub(super) fn new(id: Id) -> Self {
+        Self(Seed::of(id))
+    }
+
+    pub(super) fn add(&mut self, piece: &[u8]) {
+        self.0 = Seed(self.0.sum(piece));
+    }
+
+    pub(super) fn encode(&self) -> [u8; SUM_BYTES] {
+        self.0.0.to_le_bytes()
     }
 }

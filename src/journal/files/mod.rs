@@ -4,6 +4,7 @@
 //!   N.log        header │ block │ block │ …       a segment: the records after number N
 //!   head         segment, offset, number           how far the segments are synced
 //!   N.snapshot   the program's state as of number N
+//!   N.shape      the shape of the type of the records after number N
 //!   lock         held by the writer
 //! ```
 //!
@@ -15,31 +16,38 @@
 //! | file | content |
 //! |---|---|
 //! | `format` | the bytes, without I/O |
-//! | `disk` | the calls of the system, behind a trait |
+//! | `disk/` | the calls of the system, behind a trait |
 //! | `folder` | the names of the files; creating a file durably; the head |
+//! | `framed`, `shapes` | files that are written whole; the types that have written the records |
 //! | `segment` | reading the blocks of one segment |
 //! | `cursor` | reading the records of all segments, up to the head |
+//! | `watch` | the head, for readers without a writer |
 //! | `appender` | writing blocks and segments |
 //! | `recovery` | telling a torn tail from damage, and opening for writing |
 //! | `snapshots` | saving, loading and pruning |
-//! | `check` | reading everything; moving damage aside |
+//! | `tools/` | checking, repairing and copying a whole journal |
 
 mod appender;
-mod check;
 mod cursor;
 mod disk;
 mod folder;
 mod format;
+mod framed;
 mod recovery;
 mod segment;
+mod shapes;
 mod snapshots;
+mod tools;
+mod watch;
 
 pub(super) use appender::Appender;
-pub use check::{Cut, Report, SegmentReport, check, cut};
 pub(super) use cursor::Cursor;
 pub use disk::{Disk, DiskFile};
 pub use folder::Folder;
-pub(super) use folder::{HeadFile, Lock};
+pub(super) use folder::{Lock, POLL};
 pub(super) use format::{BlockBuffer, Head, Id};
 pub(super) use recovery::Recovered;
-pub use snapshots::latest_snapshot;
+pub(super) use shapes::MessageType;
+pub use snapshots::{latest_snapshot, prune};
+pub use tools::{Copied, Cut, Repair, Report, SegmentReport, check, copy, cut};
+pub(super) use watch::Watch;

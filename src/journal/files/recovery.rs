@@ -1,6 +1,7 @@
 //! Opens a journal for writing, after a close or a crash.
 //!
-//! 1. Lock. Check the header of each segment, and scan only the last segment.
+//! 1. Lock. Check that each segment goes on where the one before it ends, and scan only the last segment. Pass over
+//!    damage that the newest snapshot covers. Sync all files, which a restore may have left in the page cache.
 //! 2. Stop at its first bad block. That is *damage* if anything shows that the block was synced: the head or a snapshot
 //!    lies beyond it, or a later block follows. Then change nothing.
 //! 3. Otherwise it is a *torn tail*. Cut it.
@@ -11,13 +12,15 @@ use std::hash::{BuildHasher, RandomState};
 use std::io;
 
 use super::appender::{Appender, create_segment};
-use super::folder::{Folder, Listing, Lock, segment_name};
+use super::folder::{Folder, Listing, Lock, segment_name, shape_name, snapshot_name};
 use super::format::{Head, Id, SegmentHeader, Time};
+use super::framed::Framed;
 use super::segment::{Position, Rest, Segment};
+use super::shapes::MessageType;
 use crate::Seq;
 use crate::base::log;
 use crate::journal::entry::Schema;
-use crate::journal::error::{Error, Result};
+use crate::journal::error::{Error, Result, damage_apart};
 
 /// A journal that is ready for its next block.
 pub(in crate::journal) struct Recovered {
@@ -25,26 +28,59 @@ pub(in crate::journal) struct Recovered {
     pub(in crate::journal) appender: Appender,
     /// The schema of the last record. A start that has recorded nothing does not count.
     pub(in crate::journal) schema: Schema,
-    pub(in crate::journal) newest_snapshot: Option<Seq>,
+    listing: Listing,
+    /// Whether the writer's type differs from that of the last record.
+    has_new_shape: bool,
+}
+
+impl Recovered {
+    pub(in crate::journal) fn newest_snapshot(&self) -> Option<Seq> {
+        self.listing.snapshots.last().copied()
+    }
+
+    /// Makes this process the writer, for records of the type that the journal was opened with.
+    pub(in crate::journal) fn begin(&mut self, folder: &Folder, messages: &MessageType) -> Result {
+        let appender = &mut self.appender;
+        appender.claim()?;
+        let last = appender.head().last;
+        folder.remove_unused_shapes(&self.listing, last)?;
+        if self.has_new_shape {
+            messages.store(folder, appender.id(), last)?;
+        }
+        if *appender.schema() != messages.schema || self.has_new_shape && appender.has_records() {
+            appender.begin_segment(messages.schema.clone())?;
+        }
+        Ok(())
+    }
+}
+
+/// The segments of a folder, as their headers and their ends show them.
+pub(super) struct Chain {
+    last: Segment,
+    before_last: Option<SegmentHeader>,
+    /// The last place where records are missing: the name of the segment behind it, and the error.
+    pub(super) hole: Option<(Seq, Error)>,
 }
 
 impl Folder {
     /// Opens the journal for writing. If there is none, creates one with this schema.
-    pub(in crate::journal) fn recover(&self, schema: &Schema) -> Result<Recovered> {
+    pub(in crate::journal) fn recover(&self, messages: &MessageType) -> Result<Recovered> {
         self.make()?;
         let lock = self.lock()?;
+        self.sync_parents()?;
         let listing = self.list()?;
         let (appender, schema) = if listing.is_empty() {
-            (self.create_journal(schema)?, schema.clone())
+            (self.create_journal(&messages.schema)?, messages.schema.clone())
         } else {
             self.reopen(&listing)?
         };
-        listing.temporary.iter().try_for_each(|name| self.remove(name))?;
-        Ok(Recovered { lock, appender, schema, newest_snapshot: listing.snapshots.last().copied() })
+        self.remove_temporary(&listing)?;
+        let has_new_shape =
+            messages.compare_all(self, appender.id(), &listing, appender.head().last)?;
+        Ok(Recovered { lock, appender, schema, listing, has_new_shape })
     }
 
     fn create_journal(&self, schema: &Schema) -> Result<Appender> {
-        self.sync_parents()?;
         // The keys of the standard library's hasher are random numbers from the system.
         let id = Id(RandomState::new().hash_one(()));
         let header =
@@ -55,14 +91,9 @@ impl Folder {
 
     /// Also returns the schema of the last record.
     fn reopen(&self, listing: &Listing) -> Result<(Appender, Schema)> {
-        let (mut before, mut last) = (None::<SegmentHeader>, None::<Segment>);
-        for &after in &listing.segments {
-            before = last.map(|segment| segment.header);
-            let segment = Segment::open(self, after, before.as_ref().map(|header| header.id))?;
-            last = Some(segment.ok_or_else(|| self.missing(after))?);
-        }
-        let mut segment = last.ok_or_else(|| self.missing(Seq::ZERO))?;
-        while segment.next_block(u64::MAX, Seq::ZERO)?.is_some() {}
+        let Chain { last: mut segment, before_last, hole } = self.follow_chain(listing)?;
+        segment.read_blocks(u64::MAX)?;
+        self.pass_covered_damage(&mut segment, hole, listing)?;
 
         // An unreadable head proves nothing.
         let head = self.open_head(segment.header.id)?.map_or(Ok(None), |file| file.read_once())?;
@@ -73,9 +104,70 @@ impl Folder {
         if head.is_none_or(|head| head.last < segment.position.last) {
             self.write_last_block_again(&segment)?;
         }
-        let before = before.filter(|_| segment.position.last == segment.header.after);
+        self.sync_older_files(listing)?;
+        let before = before_last.filter(|_| segment.is_at_start());
         let schema = before.as_ref().unwrap_or(&segment.header).schema.clone();
         Ok((self.resume(segment)?, schema))
+    }
+
+    pub(super) fn follow_chain(&self, listing: &Listing) -> Result<Chain> {
+        let (mut id, mut before_last, mut hole) = (None, None, None);
+        let mut last = None::<Result<Segment>>;
+        for &after in &listing.segments {
+            let next = damage_apart(Segment::expect(self, after, id))?;
+            id = next.as_ref().map_or(id, |next| Some(next.header.id));
+            before_last = None;
+            if let (Some(before), Ok(next)) = (last, &next) {
+                let link = before.and_then(|mut it| it.check_link(self, next).map(|()| it.header));
+                match damage_apart(link)? {
+                    Ok(header) => before_last = Some(header),
+                    Err(error) => hole = Some((after, error)),
+                }
+            }
+            last = Some(next);
+        }
+        Ok(Chain { last: last.ok_or_else(|| self.missing(Seq::ZERO))??, before_last, hole })
+    }
+
+    /// Fails for a hole, unless the newest snapshot covers it. Reads on behind the bad blocks that this covers.
+    fn pass_covered_damage(
+        &self,
+        segment: &mut Segment,
+        hole: Option<(Seq, Error)>,
+        listing: &Listing,
+    ) -> Result {
+        let newest = listing.snapshots.last().copied().unwrap_or_default();
+        if !listing.snapshots.is_empty() && Some(&newest) < listing.segments.first() {
+            return Err(self.missing(newest));
+        }
+        let damage = match hole {
+            Some((behind, error)) if behind > newest => return Err(error),
+            Some((_, error)) => error,
+            None if segment.position.last < newest => segment.damaged(),
+            None => return Ok(()),
+        };
+        if !matches!(
+            damage_apart(Framed::Snapshot(newest).check(self, segment.header.id))?,
+            Ok(Some(_))
+        ) {
+            return Err(damage);
+        }
+        log!(WARN, cause = damage; "the journal has damage in front of its snapshot");
+        while segment.skip_damage(newest)? {
+            segment.read_blocks(u64::MAX)?;
+        }
+        Ok(())
+    }
+
+    /// Syncs all but the last segment and the head.
+    fn sync_older_files(&self, listing: &Listing) -> Result {
+        let segments = listing.segments.iter().rev().skip(1).copied().map(segment_name);
+        let snapshots = listing.snapshots.iter().copied().map(snapshot_name);
+        for name in segments.chain(snapshots).chain(listing.shapes.iter().copied().map(shape_name))
+        {
+            self.open_file(&name)?.map_or(Ok(()), |file| file.sync_found())?;
+        }
+        Ok(())
     }
 
     /// Returns what follows the last good block of the last segment, unless that is damage.

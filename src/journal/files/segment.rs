@@ -2,13 +2,18 @@
 
 use std::ops::Range;
 
-use super::folder::{File, Folder, Listing, segment_name};
-use super::format::{BlockHeader, Id, Seed, SegmentHeader, Time, Unreadable};
+use super::disk::LOCK;
+use super::folder::{File, Folder, HEAD, Listing, PIECE_BYTES, segment_name};
+use super::format::{BlockHeader, Contents, Head, Id, Seed, SegmentHeader, Time, Unreadable};
 use crate::Seq;
 use crate::journal::error::{Error, Result};
 
 /// How much a read asks for. More would leave the processor's cache.
 const READ_BYTES: usize = 128 << 10;
+/// The first read of a header, and of the end of a segment.
+const GLANCE_BYTES: usize = 256;
+/// The search for the last block goes from header to header if that takes about so many reads at most.
+const HOPS_MAX: u64 = 64;
 
 /// The end of a block, or of a segment's header.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +29,23 @@ impl Position {
     pub(super) fn first_of(header: &SegmentHeader) -> Self {
         Self { offset: header.len() as u64, last: header.after, time: header.time }
     }
+
+    /// Whether this segment goes on here. Two histories can have the same numbers, but not the same times.
+    pub(super) fn leads_to(&self, next: &SegmentHeader) -> bool {
+        (self.last, self.time) == (next.after, next.time)
+    }
+
+    /// Returns the head of a journal that ends here, in this segment.
+    pub(super) fn head_in(&self, header: &SegmentHeader) -> Head {
+        Head { segment: header.after, offset: self.offset, last: self.last }
+    }
+}
+
+/// A block that was read. A file that has it at this offset has the same history up to there.
+#[derive(Clone, Copy)]
+pub(super) struct KnownBlock {
+    offset: u64,
+    header: BlockHeader,
 }
 
 /// A segment that is open for reading.
@@ -33,6 +55,7 @@ pub(super) struct Segment {
     pub(super) position: Position,
     /// The beginning of that block.
     pub(super) before: Position,
+    pub(super) last_block: Option<KnownBlock>,
     seed: Seed,
     window: Window,
 }
@@ -44,8 +67,40 @@ impl Segment {
     pub(super) fn open(folder: &Folder, after: Seq, id: Option<Id>) -> Result<Option<Self>> {
         let Some(file) = folder.open_file(&segment_name(after))? else { return Ok(None) };
         let mut bytes = [0; SegmentHeader::BYTES_MAX];
+        let mut decode =
+            |len| file.read(0, &mut bytes[..len]).map(|len| SegmentHeader::decode(&bytes[..len]));
+        let header = match decode(GLANCE_BYTES)? {
+            Err(_) => decode(SegmentHeader::BYTES_MAX)?,
+            header => header,
+        };
+        Self::new(file, header, after, id).map(Some)
+    }
+
+    /// Opens a segment whose header is damaged. Fails unless only one byte of that is wrong.
+    pub(super) fn open_corrected(folder: &Folder, after: Seq, id: Option<Id>) -> Result<Self> {
+        let file = folder.open_file(&segment_name(after))?.ok_or_else(|| folder.missing(after))?;
+        let mut bytes = [0; SegmentHeader::BYTES_MAX];
         let len = file.read(0, &mut bytes)?;
-        let header = match SegmentHeader::decode(&bytes[..len]) {
+        Self::new(
+            file,
+            SegmentHeader::correct(&mut bytes[..len]).ok_or(Unreadable::Damaged),
+            after,
+            id,
+        )
+    }
+
+    /// Opens a segment that has to exist.
+    pub(super) fn expect(folder: &Folder, after: Seq, id: Option<Id>) -> Result<Self> {
+        Self::open(folder, after, id)?.ok_or_else(|| folder.missing(after))
+    }
+
+    fn new(
+        file: File,
+        header: Result<SegmentHeader, Unreadable>,
+        after: Seq,
+        id: Option<Id>,
+    ) -> Result<Self> {
+        let header = match header {
             Ok(header) if id.is_some_and(|id| id != header.id) => {
                 return Err(Error::OtherJournal { file: file.path });
             }
@@ -57,13 +112,46 @@ impl Segment {
         };
 
         let position = Position::first_of(&header);
-        Ok(Some(Self {
+        Ok(Self {
             seed: header.seed(),
             header,
             position,
             before: position,
-            window: Window { file, buffer: Vec::new(), start: 0, len: 0 },
-        }))
+            last_block: None,
+            window: Window { file, buffer: Vec::new(), start: 0, len: 0, reads: 0 },
+        })
+    }
+
+    /// Whether no block lies before the position.
+    pub(super) fn is_at_start(&self) -> bool {
+        self.position.last == self.header.after
+    }
+
+    /// Returns how often the buffer was filled from the file.
+    pub(super) fn reads(&self) -> u64 {
+        self.window.reads
+    }
+
+    /// Goes on at the beginning of a block.
+    pub(super) fn move_to(&mut self, position: Position) {
+        (self.position, self.before, self.last_block) = (position, position, None);
+        self.window.len = 0;
+    }
+
+    /// Goes on in another file, which has the same blocks so far.
+    pub(super) fn take_file_of(&mut self, other: Self) {
+        (self.window.file, self.window.len) = (other.window.file, 0);
+    }
+
+    /// Whether the file has this block now. True for none.
+    pub(super) fn has(&self, block: Option<KnownBlock>) -> Result<bool> {
+        block.map_or(Ok(true), |it| Ok(self.header_at(it.offset)? == Some(it.header)))
+    }
+
+    fn header_at(&self, offset: u64) -> Result<Option<BlockHeader>> {
+        let mut bytes = [0; BlockHeader::BYTES];
+        let len = self.file().read(offset, &mut bytes)?;
+        Ok(BlockHeader::decode(&bytes[..len], offset, self.seed))
     }
 
     pub(super) fn file(&self) -> &File {
@@ -76,6 +164,11 @@ impl Segment {
         Error::Damaged { file: self.file().path.clone(), offset, after: last }
     }
 
+    /// Returns the error for a segment that has another history than the caller has read.
+    pub(super) fn diverged(&self) -> Error {
+        Error::Diverged { file: self.file().path.clone() }
+    }
+
     /// Returns the error for a journal whose head was not found. A new journal gets its head after its first segment.
     pub(super) fn without_head(&self, folder: &Folder) -> Result<Error> {
         let is_new = self.header.after == Seq::ZERO && folder.list()?.segments.len() == 1;
@@ -86,7 +179,7 @@ impl Segment {
     /// Returns the error for a journal that has to go on behind the position, and has neither a block nor a segment
     /// there.
     pub(super) fn loss(&mut self, folder: &Folder) -> Result<Error> {
-        let is_whole = self.position.last > self.header.after && self.read_rest()?.written == 0;
+        let is_whole = !self.is_at_start() && self.read_rest()?.written == 0;
         Ok(if is_whole { folder.missing(self.position.last) } else { self.damaged() })
     }
 
@@ -118,11 +211,123 @@ impl Segment {
             }
             let end = offset + header.block_len() as u64;
             self.before = self.position;
+            self.last_block = Some(KnownBlock { offset, header });
             self.position = Position { offset: end, last: header.last, time: header.time };
             if body.is_some() {
                 return Ok(body);
             }
         }
+    }
+
+    /// Reads all good blocks before `limit`.
+    pub(super) fn read_blocks(&mut self, limit: u64) -> Result {
+        while self.next_block(limit, Seq::ZERO)?.is_some() {}
+        Ok(())
+    }
+
+    /// Writes all good blocks before `limit` into the file of a segment with this header, from `offset` on.
+    pub(super) fn copy_blocks(
+        &mut self,
+        limit: u64,
+        to: &File,
+        header: &SegmentHeader,
+        mut offset: u64,
+    ) -> Result {
+        let (mut piece, seed) = (Vec::new(), header.seed());
+        while let Some(body) = self.next_block(limit, Seq::ZERO)? {
+            let (body, Position { last, time, .. }) = (&self.buffer()[body], self.position);
+            piece.extend(BlockHeader::encode(body, last, time, offset + piece.len() as u64, seed));
+            piece.extend_from_slice(body);
+            if piece.len() >= PIECE_BYTES {
+                to.write(offset, &piece)?;
+                offset += piece.len() as u64;
+                piece.clear();
+            }
+        }
+        to.write(offset, &piece)
+    }
+
+    /// Moves from a bad block to the next good one, if no record in between has a number above `covered`.
+    pub(super) fn skip_damage(&mut self, covered: Seq) -> Result<bool> {
+        let Position { mut offset, last, time } = self.position;
+        while last < covered
+            && let Some(block) = self.find_block_behind(offset)?
+        {
+            let header = block.header;
+            offset = block.offset;
+            let body =
+                self.window.load(offset + BlockHeader::BYTES as u64, header.body_len, u64::MAX)?;
+            let body = Some(&self.buffer()[body]).filter(|body| header.has_body(body, self.seed));
+            match body.and_then(|body| Contents::of(body, header.last)) {
+                Some(contents) if contents.after > covered => break,
+                Some(contents) if contents.after > last => {
+                    self.move_to(Position { offset, last: contents.after, time });
+                    return Ok(true);
+                }
+                _ => {}
+            }
+        }
+        self.window.len = 0;
+        Ok(false)
+    }
+
+    /// Returns the first valid header of a block behind an offset.
+    fn find_block_behind(&mut self, offset: u64) -> Result<Option<KnownBlock>> {
+        let mut start = offset + 1;
+        loop {
+            let range = self.window.load(start, READ_BYTES + BlockHeader::BYTES, u64::MAX)?;
+            let found = blocks_in(&self.window.buffer[range.clone()], start, self.seed).next();
+            if found.is_some() || range.len() <= READ_BYTES {
+                return Ok(found);
+            }
+            start += READ_BYTES as u64;
+        }
+    }
+
+    /// Fails unless the next segment goes on where this one ends. Most often, it reads only a small part.
+    pub(super) fn check_link(&mut self, folder: &Folder, next: &Self) -> Result {
+        if self.glance_at_end()?.is_some_and(|end| end.leads_to(&next.header)) {
+            return Ok(());
+        }
+        self.read_blocks(u64::MAX)?;
+        match self.position {
+            end if end.leads_to(&next.header) => Ok(()),
+            end if end.last == next.header.after => Err(next.damaged()),
+            _ => Err(self.loss(folder)?),
+        }
+    }
+
+    /// Returns the end of the last block by its header alone. None if the file ends before that.
+    fn glance_at_end(&self) -> Result<Option<Position>> {
+        let size = self.file().size()?;
+        let end_of = |KnownBlock { offset, header }| {
+            let offset = offset + header.block_len() as u64;
+            (offset <= size).then_some(Position { offset, last: header.last, time: header.time })
+        };
+
+        // Large blocks are few, so their headers lead to the end quickly.
+        let mut offset = self.position.offset;
+        while let Some(header) =
+            self.header_at(offset)?.filter(|it| it.block_len() as u64 >= size / HOPS_MAX)
+        {
+            if offset + header.block_len() as u64 >= size {
+                return Ok(end_of(KnownBlock { offset, header }));
+            }
+            offset += header.block_len() as u64;
+        }
+
+        // The last of many small blocks begins near the end.
+        let (mut start, mut step) = (size, GLANCE_BYTES);
+        while start > 0 {
+            start = start.saturating_sub(step as u64);
+            let mut bytes = vec![0; step + BlockHeader::BYTES];
+            self.file().read(start, &mut bytes)?;
+            if let Some(block) = blocks_in(&bytes, start, self.seed).next_back() {
+                return Ok(end_of(block));
+            }
+            step = READ_BYTES.min(2 * step);
+        }
+        Ok(None)
     }
 
     /// Whether these bytes are the last block that was read. They are empty if there was none.
@@ -147,13 +352,11 @@ impl Segment {
             // Most often, these are the zeros that the writer has put ahead.
             if let Some(end) = bytes.iter().rposition(|byte| *byte != 0) {
                 rest.written = start + end as u64 + 1 - self.position.offset;
-                rest.has_later_block |= (0..=end).any(|index| {
-                    let offset = start + index as u64;
-                    offset > self.position.offset
-                        && BlockHeader::decode(&bytes[index..], offset, self.seed).is_some()
-                });
+                rest.has_later_block |=
+                    blocks_in(bytes, start, self.seed).any(|it| it.offset > self.position.offset);
             }
             if bytes.len() <= READ_BYTES {
+                self.window.len = 0;
                 return Ok(rest);
             }
             start += READ_BYTES as u64;
@@ -161,7 +364,28 @@ impl Segment {
     }
 }
 
+/// Returns each valid header in some bytes, which a segment has from `start` on.
+fn blocks_in(bytes: &[u8], start: u64, seed: Seed) -> impl DoubleEndedIterator<Item = KnownBlock> {
+    bytes.windows(BlockHeader::BYTES).enumerate().filter_map(move |(index, bytes)| {
+        let offset = start + index as u64;
+        BlockHeader::decode(bytes, offset, seed).map(|header| KnownBlock { offset, header })
+    })
+}
+
 impl Folder {
+    /// Gives the head and the lock the owner of the segments. A tool may have created them as another user.
+    pub(super) fn share_access(&self) -> Result {
+        let last = self.open_last_segment()?;
+        for name in [HEAD, LOCK] {
+            self.open_file(name)?.map_or(Ok(()), |file| file.take_access_of(last.file()))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn open_last_segment(&self) -> Result<Segment> {
+        self.open_listed(|it| it.segments.last().copied().ok_or_else(|| self.missing(Seq::ZERO)))
+    }
+
     /// Opens the segment that `choose` finds in the listing. Lists again if the writer has pruned it meanwhile.
     pub(super) fn open_listed(&self, choose: impl Fn(&Listing) -> Result<Seq>) -> Result<Segment> {
         let mut tried = None;
@@ -194,6 +418,7 @@ struct Window {
     /// The first `len` bytes of the buffer are those of the file from `start` on.
     start: u64,
     len: usize,
+    reads: u64,
 }
 
 impl Window {
@@ -216,6 +441,7 @@ impl Window {
             larger[..self.len].copy_from_slice(&self.buffer[..self.len]);
             self.buffer = larger;
         }
+        self.reads += 1;
         self.len += self.file.read(offset + self.len as u64, &mut self.buffer[self.len..wanted])?;
         Ok(0..self.len.min(len))
     }

@@ -1,9 +1,10 @@
 //! Snapshots of the program's state, and the deletion of what they cover.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::folder::{Folder, segment_name, snapshot_name};
-use super::format::{Head, Id, Unreadable, frame_snapshot, unframe_snapshot};
+use super::format::{Head, Id};
+use super::framed::Framed;
 use crate::Seq;
 use crate::journal::error::{Error, Result};
 
@@ -19,15 +20,45 @@ pub fn latest_snapshot(folder: impl AsRef<Path>) -> Result<Option<(Seq, Vec<u8>)
     Folder::at(folder.as_ref())?.latest_snapshot()
 }
 
+/// Deletes what a snapshot covers, in a journal without a writer. Returns the deleted files, each with its size.
+///
+/// The call deletes what [`Journal::prune`](super::super::Journal::prune) does, by default up to the newest snapshot,
+/// and the files whose creation was not finished. It writes nothing, so it works on a full disk.
+///
+/// # Errors
+///
+/// [`NoJournal`](Error::NoJournal), or [`InUse`](Error::InUse) while a writer runs. [`Unsaved`](Error::Unsaved) if
+/// there is no snapshot, or `up_to` is above the newest one, and [`DamagedSnapshot`](Error::DamagedSnapshot). An error
+/// of the disk.
+pub fn prune(folder: impl AsRef<Path>, up_to: Option<Seq>) -> Result<Vec<(PathBuf, u64)>> {
+    let folder = Folder::at(folder.as_ref())?;
+    folder.list_journal()?;
+    let _lock = folder.lock_alone()?;
+    let (listing, last) = (folder.list()?, folder.open_last_segment()?.header);
+    let newest = listing.snapshots.last().copied();
+    let mut names = match up_to.or(newest) {
+        Some(up_to) => folder.covered_files(last.id, up_to, last.after)?,
+        None if listing.temporary.is_empty() => return Err(Error::Unsaved { newest: Seq::ZERO }),
+        None => Vec::new(),
+    };
+    names.extend(listing.temporary);
+
+    let mut deleted = Vec::new();
+    for name in &names {
+        let size = folder.open_file(name)?.map_or(Ok(0), |file| file.size())?;
+        deleted.push((folder.path_of(name), size));
+    }
+    folder.remove_in_order(&names)?;
+    Ok(deleted)
+}
+
 impl Folder {
     /// See [`latest_snapshot`].
     pub fn latest_snapshot(&self) -> Result<Option<(Seq, Vec<u8>)>> {
         let mut tried = None;
         while let Some(&seq) = self.list()?.snapshots.last() {
-            let last = self.open_listed(|listing| {
-                listing.segments.last().copied().ok_or_else(|| self.missing(Seq::ZERO))
-            })?;
-            if let Some(state) = self.read_snapshot(last.header.id, seq)? {
+            let id = self.open_last_segment()?.header.id;
+            if let Some(state) = Framed::Snapshot(seq).read(self, id)? {
                 return Ok(Some((seq, state)));
             }
             // The writer has saved a newer one, and has pruned this one. A name that stays is a broken link.
@@ -38,31 +69,29 @@ impl Folder {
         Ok(None)
     }
 
-    /// Returns the state of a snapshot. None if it does not exist.
-    pub(super) fn read_snapshot(&self, id: Id, seq: Seq) -> Result<Option<Vec<u8>>> {
-        let Some(file) = self.open_file(&snapshot_name(seq))? else { return Ok(None) };
-        let mut bytes = vec![0; file.size()? as usize];
-        file.read(0, &mut bytes)?;
-        unframe_snapshot(id, seq, bytes).map(Some).map_err(|unreadable| match unreadable {
-            Unreadable::Damaged => Error::DamagedSnapshot { file: file.path },
-            Unreadable::Version(version) => Error::Version { file: file.path, version },
-        })
+    /// Fails if another journal has taken the place of this one.
+    pub(in crate::journal) fn check_id(&self, id: Id) -> Result {
+        let last = self.open_last_segment()?;
+        if last.header.id == id {
+            Ok(())
+        } else {
+            Err(Error::Replaced { file: last.file().path.clone() })
+        }
     }
 
     pub(in crate::journal) fn save(&self, id: Id, seq: Seq, state: &[u8]) -> Result {
-        let (front, sum) = frame_snapshot(id, seq, state);
-        self.create(&snapshot_name(seq), |file| {
-            file.write(0, &front)?;
-            file.write(front.len() as u64, state)?;
-            file.write((front.len() + state.len()) as u64, &sum)
-        })?;
-        Ok(())
+        Framed::Snapshot(seq).write(self, id, state)
     }
 
     /// Deletes the snapshots below a number, and the segments that end at or before it.
     ///
     /// The segment of the published head stays. The file `head` may name it after a loss of power.
     pub(in crate::journal) fn prune(&self, id: Id, up_to: Seq, head: Head) -> Result {
+        self.remove_in_order(&self.covered_files(id, up_to, head.segment)?)
+    }
+
+    /// Returns the files that a prune may delete, in front of the segment `kept`.
+    fn covered_files(&self, id: Id, up_to: Seq, kept: Seq) -> Result<Vec<String>> {
         let listing = self.list()?;
         let newest = listing.snapshots.last().copied().unwrap_or(Seq::ZERO);
         if up_to > newest {
@@ -71,20 +100,26 @@ impl Folder {
 
         // The snapshots go first, since they are of no use without the segments behind them.
         let snapshots = listing.snapshots.iter().filter(|seq| **seq < up_to);
-        let segments =
-            listing.segments.windows(2).filter(|pair| pair[1] <= up_to.min(head.segment));
+        let segments = listing.segments.windows(2).filter(|pair| pair[1] <= up_to.min(kept));
         let names: Vec<_> = (snapshots.map(|seq| snapshot_name(*seq)))
             .chain(segments.map(|pair| segment_name(pair[0])))
             .collect();
-        if names.is_empty() {
-            return Ok(());
-        }
 
-        // The snapshot that takes their place has to be readable, and its name durable.
-        self.read_snapshot(id, newest)?.ok_or(Error::Unsaved { newest: Seq::ZERO })?;
-        self.sync_names()?;
+        if !names.is_empty() {
+            // The snapshot that takes their place has to be readable and durable.
+            let snapshot = Framed::Snapshot(newest);
+            let file =
+                self.open_file(&snapshot.name())?.ok_or(Error::Unsaved { newest: Seq::ZERO })?;
+            snapshot.scan(&file, id, |_| {})?;
+            file.sync_found()?;
+            self.sync_names()?;
+        }
+        Ok(names)
+    }
+
+    fn remove_in_order(&self, names: &[String]) -> Result {
         for name in names {
-            self.remove(&name)?;
+            self.remove(name)?;
             // A crash could otherwise keep a segment, and lose a later one.
             self.sync_names()?;
         }

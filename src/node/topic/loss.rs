@@ -62,6 +62,7 @@ pub enum Undeliverable {
     /// The subscriber's node cannot deserialize the message.
     NotDecodable(String),
     /// The subscriber's [`Kept`](crate::supervise::Kept) has set the message aside, because its handlers have failed.
+    /// Or its [journal](crate::journal) cannot encode the message, and has recorded a gap.
     SetAside,
     /// The subscriber was too [slow](super::Slow::Skip).
     Skipped,

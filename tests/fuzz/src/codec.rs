@@ -14,6 +14,7 @@ mod node {
 // What the codecs import.
 #[path = "../../../src/codec/mod.rs"]
 #[allow(dead_code, unused_imports, reason = "the fuzzer names no codec")]
+#[allow(unexpected_cfgs, reason = "it has none of the library's features")]
 mod codec;
 #[path = "../../../src/base"]
 #[allow(dead_code, reason = "the links need more of it")]

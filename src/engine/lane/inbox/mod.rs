@@ -50,6 +50,8 @@ use overflow::Overflow;
 pub(crate) use run::{Lost, Peeked, Queued, Run};
 pub use sources::SourceCount;
 pub(crate) use taken::TakenRuns;
+#[cfg(all(feature = "journal", unix))]
+pub(crate) use unhandled::LostRanges;
 pub(crate) use unhandled::{Losses, Unhandled};
 
 /// The largest number of entries of an inbox.

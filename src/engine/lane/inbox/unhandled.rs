@@ -25,9 +25,12 @@ struct Notes {
     last_job: u64,
     /// The unfinished jobs, each with the threads and tasks that wait for it.
     open: BTreeMap<u64, Vec<Arc<Parker>>>,
-    /// The first and the last number of each range of lost messages.
-    lost: BTreeMap<u64, u64>,
+    lost: LostRanges,
 }
+
+/// The first and the last number of each range of lost messages.
+#[derive(Default)]
+pub(crate) struct LostRanges(BTreeMap<u64, u64>);
 
 impl Unhandled {
     /// A shared receiver has taken this message out of its lane.
@@ -52,7 +55,7 @@ impl Unhandled {
     pub(crate) fn abandon(&self, seq: u64) {
         let mut notes = self.0.lock();
         let Some(waiters) = notes.open.remove(&seq) else { return };
-        notes.add_lost(seq..=seq);
+        notes.lost.add(seq..=seq);
         drop(notes);
         waiters.iter().for_each(|parker| parker.wake());
     }
@@ -63,15 +66,17 @@ impl Unhandled {
         open.into_iter().for_each(|seq| self.abandon(seq));
     }
 
+    pub(crate) fn add_lost(&self, seqs: RangeInclusive<u64>) {
+        self.0.lock().lost.add(seqs);
+    }
+
     pub(crate) fn is_open(&self, seq: u64) -> bool {
         self.0.lock().open.contains_key(&seq)
     }
 
     /// If this message is lost, returns the first number of the adjacent messages that are.
     pub(crate) fn lost_from(&self, seq: u64) -> Option<u64> {
-        let notes = self.0.lock();
-        let (&first, &last) = notes.lost.range(..=seq).next_back()?;
-        (seq <= last).then_some(first)
+        self.0.lock().lost.first_around(seq)
     }
 
     /// Has the end of an open job wake `parker`. A last look has to follow.
@@ -88,19 +93,30 @@ impl Unhandled {
     }
 }
 
-impl Notes {
-    fn add_lost(&mut self, seqs: RangeInclusive<u64>) {
+impl LostRanges {
+    #[cfg(all(feature = "journal", unix))]
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = RangeInclusive<u64>> {
+        self.0.iter().map(|(first, last)| *first..=*last)
+    }
+
+    /// Returns the first number of the range that has this one.
+    pub(crate) fn first_around(&self, seq: u64) -> Option<u64> {
+        let (&first, &last) = self.0.range(..=seq).next_back()?;
+        (seq <= last).then_some(first)
+    }
+
+    pub(crate) fn add(&mut self, seqs: RangeInclusive<u64>) {
         let (first, last) = seqs.into_inner();
-        match self.lost.range_mut(..=first).next_back() {
+        match self.0.range_mut(..=first).next_back() {
             Some((_, end)) if first - 1 <= *end => *end = last.max(*end),
-            _ => _ = self.lost.insert(first, last),
+            _ => _ = self.0.insert(first, last),
         }
 
-        if self.lost.len() > LOST_RANGES_MAX
-            && let Some((first, _)) = self.lost.pop_first()
-            && let Some((_, last)) = self.lost.pop_first()
+        if self.0.len() > LOST_RANGES_MAX
+            && let Some((first, _)) = self.0.pop_first()
+            && let Some((_, last)) = self.0.pop_first()
         {
-            self.lost.insert(first, last);
+            self.0.insert(first, last);
         }
     }
 }
@@ -134,7 +150,7 @@ impl Losses {
         self.first.get_or_insert_with(|| Seq::new(*seqs.start()));
         // A skipping member is allowed to lose messages.
         if !self.inbox.skips() {
-            self.inbox.unhandled_or_new().0.lock().add_lost(seqs);
+            self.inbox.unhandled_or_new().add_lost(seqs);
         }
     }
 }
@@ -152,7 +168,7 @@ mod tests {
             unhandled.abandon(seq);
         }
 
-        assert_eq!(unhandled.0.lock().lost.len(), LOST_RANGES_MAX);
+        assert_eq!(unhandled.0.lock().lost.0.len(), LOST_RANGES_MAX);
         assert!(lost.clone().all(|seq| unhandled.lost_from(seq).is_some()));
         assert!(lost.skip(2).all(|seq| unhandled.lost_from(seq + 1).is_none()));
     }

@@ -6,7 +6,7 @@ use crate::engine::lane::Notice;
 use crate::engine::receive::forms::Reader;
 use crate::engine::receive::progress::Dependencies;
 use crate::engine::receive::reader::Look;
-use crate::engine::receive::{Endpoint, Receiver};
+use crate::engine::receive::{Endpoint, Progress, Receiver};
 use crate::sync::Arc;
 
 /// What the check of an idle input has found.
@@ -86,6 +86,10 @@ pub(super) trait MergeInput<M>: Send + Sync {
 
     /// Has the senders ring, if all of them can. True if a heavy barrier has to follow.
     fn request_rings(&mut self) -> bool;
+
+    /// The messages up to this number are stored, if the input waits for that.
+    #[cfg(all(feature = "journal", unix))]
+    fn declare_stored(&mut self, seq: Seq);
 }
 
 /// Makes the message that tells of a receiver's end.
@@ -98,8 +102,8 @@ struct MappedReceiver<T: Send + 'static, M, F> {
     last: Option<MakeLast<M>>,
     /// The sequence number of that message, once the receiver has closed.
     end: Option<u64>,
-    /// Whether the merge stops in front of a gap, as it does in front of any other notice.
-    shows_gaps: bool,
+    /// The progress of an input whose messages are stored: see `storing.rs`. While it lives, a close waits for it.
+    stored: Option<Progress>,
 }
 
 impl<T: Send + 'static> Receiver<T> {
@@ -108,11 +112,11 @@ impl<T: Send + 'static> Receiver<T> {
         mut self,
         map: impl FnMut(T) -> M + Send + Sync + 'static,
         last: Option<MakeLast<M>>,
-        shows_gaps: bool,
+        stored: Option<Progress>,
     ) -> Box<dyn MergeInput<M>> {
         self.waiter.restart();
         self.events.withdraw();
-        Box::new(MappedReceiver { receiver: self, map, last, end: None, shows_gaps })
+        Box::new(MappedReceiver { receiver: self, map, last, end: None, stored })
     }
 }
 
@@ -178,6 +182,10 @@ where
         if let Some(seq) = self.peek(watermark) {
             return Checked::Next(seq);
         }
+        if self.stored.is_some() && self.dependencies().is_some_and(|it| it.has_undeclared()) {
+            // The declaration looks for it among the inputs that are neither silent nor dropped.
+            return Checked::Empty;
+        }
         if self.is_closed() {
             // The flag was read after the look that found nothing. Only a second look proves that nothing is left.
             return self.peek(watermark).map_or(Checked::Closed, Checked::Next);
@@ -228,7 +236,7 @@ where
     }
 
     fn passes_gap(&self) -> bool {
-        !self.shows_gaps && self.receiver.events.has_gap()
+        self.stored.is_none() && self.receiver.events.has_gap()
     }
 
     fn has_notice(&self) -> bool {
@@ -258,5 +266,12 @@ where
 
     fn request_rings(&mut self) -> bool {
         self.receiver.events.runs.request_rings()
+    }
+
+    #[cfg(all(feature = "journal", unix))]
+    fn declare_stored(&mut self, seq: Seq) {
+        if self.stored.is_some() {
+            self.receiver.handled(seq);
+        }
     }
 }

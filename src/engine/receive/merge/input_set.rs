@@ -457,6 +457,19 @@ impl<M: 'static> InputSet<M> {
     }
 }
 
+#[cfg(all(feature = "journal", unix))]
+impl<M> InputSet<M> {
+    /// Calls `each` for the inputs that are not silent.
+    pub(super) fn for_active(&mut self, mut each: impl FnMut(&mut dyn MergeInput<M>)) {
+        let Self { inputs, current, heads, idle, .. } = self;
+        active(*current, heads, idle).for_each(|index| each(&mut *inputs[index].input));
+    }
+
+    pub(super) fn for_all(&mut self, mut each: impl FnMut(&mut dyn MergeInput<M>)) {
+        self.inputs.iter_mut().for_each(|(_, state)| each(&mut *state.input));
+    }
+}
+
 /// Returns the indices of the inputs that are not silent.
 fn active(
     current: Option<usize>,

@@ -33,6 +33,9 @@ use crate::sync::Arc;
 pub(crate) enum Outcome {
     Handled,
     GivenUp,
+    /// The receiver cannot store the message, and keeps no copy of it.
+    #[allow(dead_code, reason = "only a journal refuses messages")]
+    Refused,
     /// The receiver has passed over the message, because its sender has recalled it.
     Recalled,
 }
@@ -173,11 +176,15 @@ impl Dependencies {
     /// The receiver returns this message within a batch. Everything before it is handled.
     #[inline(always)]
     pub(crate) fn begin_message(&mut self, seq: u64) {
-        self.publish(seq - 1);
-        if seq > self.limit_at_once {
-            self.report_next(seq);
-            self.last_message = seq;
+        if seq <= self.limit_at_once {
+            return self.publish(seq - 1);
         }
+        // Otherwise only a declaration moves the progress.
+        if !self.has_undeclared() {
+            self.publish(seq - 1);
+        }
+        self.report_next(seq);
+        self.last_message = seq;
     }
 
     /// The receiver returns a notice or the clock, after `last_seq`.

@@ -18,6 +18,12 @@ impl<T: Send + 'static> Receiver<T> {
         self.events.dependencies.get_or_insert_default().observer = Some(Box::new(observer));
     }
 
+    /// Whether an observer tells the senders what has become of their messages.
+    #[cfg(all(feature = "journal", unix))]
+    pub(crate) fn reports_outcomes(&self) -> bool {
+        self.events.dependencies.as_ref().is_some_and(|it| it.observer.is_some())
+    }
+
     /// Lets senders [recall](crate::Sender::recall) messages. The receiver has received nothing yet.
     ///
     /// The receiver reports to `activity`.

@@ -128,6 +128,14 @@ impl Progress {
         self.handled_up_to(seq)
     }
 
+    /// Has these waits fail for some numbers, which the progress has not reached.
+    #[cfg(all(feature = "journal", unix))]
+    pub(crate) fn add_lost(&self, seqs: &std::ops::RangeInclusive<u64>) {
+        self.receivers
+            .iter()
+            .for_each(|it| it.cell.inbox.unhandled_or_new().add_lost(seqs.clone()));
+    }
+
     fn wait_with_jobs(&self, seq: Seq, deadline: Option<Deadline>) -> Result<(), Unfinished> {
         self.wait(seq, Until::PassedOrTaken, deadline)?;
         self.open_jobs(seq).try_for_each(|(shard, mut job)| shard.wait_parking(&mut job, deadline))

@@ -41,7 +41,7 @@ impl TopicState {
         let id = random();
         let share = share(plan.id.as_deref(), &self.core.id, id);
         let (mut receiver, _) = self.admit((self.name.clone(), share), None);
-        let subscription = Subscription::of(id, plan, &mut receiver);
+        let subscription = Subscription::of(id, plan, &mut receiver, self.count_refused::<T>());
         let member = receiver.address().cast();
         self.add_receiver::<T, T>(subscription, receiver, member, Route::Member)
     }
@@ -69,10 +69,20 @@ impl TopicState {
             share,
             prefetch: terms.prefetch,
         };
-        let subscription = Subscription::of(id, plan, &mut receiver);
+        let subscription = Subscription::of(id, plan, &mut receiver, self.count_refused::<T>());
         let in_flight = InFlight::new(self, &terms.name, profile, Abilities::OWN);
         self.add_worker(subscription, Reader::of(&mut receiver), in_flight, sink)?;
         Some(receiver)
+    }
+
+    /// Returns a function that counts one message of this node as undelivered. There is no copy of it.
+    fn count_refused<T: Message>(self: &Arc<Self>) -> impl Fn() + Clone + Send + Sync + use<T> {
+        let topic = Arc::downgrade(self);
+        move || {
+            if let Some(topic) = topic.upgrade() {
+                topic.report::<T>(vec![(None, None)], &topic.core.id, &Undeliverable::SetAside);
+            }
+        }
     }
 
     fn add_worker(
@@ -116,7 +126,7 @@ impl TopicState {
         let mut receiver = self.new_receiver(messages);
         let address = receiver.address().cast();
         let mut sender = self.core.engine.sender(&receiver.address()).ok()?;
-        let subscription = Subscription::of(id, plan, &mut receiver);
+        let subscription = Subscription::of(id, plan, &mut receiver, self.count_refused::<T>());
         self.tell_missing(&subscription, &address, start, replay.lacks);
         for (seq, message) in replay.messages {
             let label = Label { seq, repeats: 0 };

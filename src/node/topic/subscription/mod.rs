@@ -34,13 +34,13 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::loss::{Gap, Undeliverable};
-use crate::engine::Activity;
+use crate::engine::{Activity, Outcome};
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
 use crate::{Progress, Receiver, Seq};
 use frontier::Frontier;
-use receipts::{SharedReceipts, Verdict};
+use receipts::{SharedReceipts, Unclaimed, Verdict};
 
 pub(super) struct Subscription {
     /// Names it among those of this node.
@@ -112,14 +112,22 @@ pub(super) struct Followed {
 }
 
 impl Subscription {
+    /// `report` tells the publishers of this node that the subscriber has refused one of their messages.
     pub(super) fn of<U: Send + 'static>(
         id: u64,
         plan: Plan,
         receiver: &mut Receiver<U>,
+        report: impl Fn() + Clone + Send + Sync + 'static,
     ) -> Arc<Self> {
         let subscription = Self::new(id, plan, receiver.internal_progress());
         let observer = subscription.clone();
-        receiver.observe_outcomes(move |seq, outcome| observer.add_outcome(seq, outcome.into()));
+        receiver.observe_outcomes(move |seq, outcome| {
+            observer.add_outcome(seq, outcome.into());
+            // A worker gets the jobs of this node over a link, too.
+            if outcome == Outcome::Refused && !observer.is_worker() {
+                observer.report_unless_remote(seq, Box::new(report.clone()));
+            }
+        });
         if subscription.is_worker() {
             receiver.allow_recalls(subscription.activity.clone());
         }
@@ -262,6 +270,14 @@ impl Subscription {
             self.add_outcome(seq, Verdict::GivenBack);
         }
         is_open
+    }
+
+    /// Calls `report` unless the message has come over a link.
+    fn report_unless_remote(&self, seq: Seq, report: Box<dyn FnOnce() + Send>) {
+        let message = Arc::new(Unclaimed { seq, report: Mutex::new(Some(report)) });
+        for link in self.observers.lock().iter().filter_map(Weak::upgrade) {
+            link.receipts.lock().claim(&message);
+        }
     }
 
     /// Passes the outcome of a message to the link over which it came.

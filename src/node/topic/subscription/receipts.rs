@@ -45,13 +45,28 @@ impl From<Outcome> for Verdict {
     fn from(outcome: Outcome) -> Self {
         match outcome {
             Outcome::Handled => Self::Finished,
-            Outcome::GivenUp => Self::SetAside,
+            Outcome::GivenUp | Outcome::Refused => Self::SetAside,
             Outcome::Recalled => Self::PassedOver,
         }
     }
 }
 
-#[derive(Debug, Default)]
+/// A refused message of unknown origin. Unless a link finds it among its own, it was sent on this node.
+pub(super) struct Unclaimed {
+    pub(super) seq: Seq,
+    /// Tells the publishers of this node. The link that has the message takes it away.
+    pub(super) report: Mutex<Option<Box<dyn FnOnce() + Send>>>,
+}
+
+impl Drop for Unclaimed {
+    fn drop(&mut self) {
+        if let Some(report) = self.report.get_mut().take() {
+            report();
+        }
+    }
+}
+
+#[derive(Default)]
 pub(super) struct Receipts {
     /// The messages that the subscriber's progress has not passed. Of a worker, only those without a verdict.
     runs: VecDeque<Run>,
@@ -59,6 +74,8 @@ pub(super) struct Receipts {
     placed: u64,
     /// While a run waits for its numbers: the outcomes that may be of this run.
     early: Option<Vec<(Seq, Verdict)>>,
+    /// The refused messages among them.
+    unclaimed: Vec<Arc<Unclaimed>>,
     /// The numbers of that run are above this one.
     run_above: Seq,
     /// Messages that are handled ahead of the progress, until it passes them.
@@ -107,6 +124,18 @@ impl Receipts {
         }
         for (seq, outcome) in self.early.take().into_iter().flatten() {
             self.add_outcome(seq, outcome);
+        }
+        for message in std::mem::take(&mut self.unclaimed) {
+            self.claim(&message);
+        }
+    }
+
+    /// Claims a message if it is of this link. If it may be of the run that waits for its numbers, decides then.
+    pub(super) fn claim(&mut self, message: &Arc<Unclaimed>) {
+        if self.find_run(message.seq).is_some() {
+            *message.report.lock() = None;
+        } else if self.early.is_some() {
+            self.unclaimed.push(message.clone());
         }
     }
 

@@ -1,0 +1,59 @@
+//! A merge whose messages count as handled only when its owner has stored them.
+//!
+//! Each input declares its progress as a stage does. But it ends early only if the store fails. Otherwise its drop
+//! frees the receivers behind it. An input with a message that is not stored stays among the active ones. So a
+//! declaration costs no time for the silent inputs.
+
+use super::Merge;
+use crate::engine::clock::Seq;
+use crate::engine::receive::Receiver;
+use crate::engine::receive::progress::Outcome;
+
+impl<T: Send + 'static> Receiver<T> {
+    /// Maps the receiver as [`map_then`](Self::map_then) does, for a store. A call for messages does not pass over its
+    /// gaps: it reports a notice.
+    pub(crate) fn map_for_store<M: 'static>(
+        mut self,
+        map: impl FnMut(T) -> M + Send + Sync + 'static,
+        last: fn() -> M,
+    ) -> Merge<M> {
+        let progress = self.progress();
+        self.await_outcomes();
+        self.into_merge(map, Some(Box::new(last)), Some(progress))
+    }
+}
+
+impl<M: 'static> Merge<M> {
+    /// The messages up to this number are stored, or were [refused](Self::refuse).
+    pub(crate) fn declare_stored(&mut self, seq: Seq) {
+        self.reader.inputs.for_active(|input| input.declare_stored(seq));
+    }
+
+    /// A message of the receiver with this id is never stored. It was not declared yet.
+    pub(crate) fn refuse(&mut self, receiver: u64, seq: Seq) {
+        self.reader.inputs.for_active(|input| {
+            if input.endpoint().id == receiver {
+                input.endpoint().inbox.unhandled_or_new().add_lost(seq.get()..=seq.get());
+                if let Some(dependencies) = input.dependencies() {
+                    dependencies.tell_observer(seq, Outcome::Refused);
+                }
+            }
+        });
+    }
+
+    /// The store has failed, and has lost so many messages that it had received. No progress moves any more.
+    pub(crate) fn end_early(&mut self, lost: u64) {
+        let Some(shard) = &self.reader.shard else { return };
+        // The count comes first, since a close does not wait for a receiver that has ended early.
+        shard.add_discarded(lost);
+        let clock = shard.handed_out();
+        self.reader.inputs.for_all(|input| {
+            // A skipping member promises no message to the receivers behind it.
+            if !input.endpoint().inbox.skips()
+                && let Some(dependencies) = input.dependencies()
+            {
+                dependencies.end_early(clock);
+            }
+        });
+    }
+}

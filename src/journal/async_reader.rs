@@ -1,0 +1,204 @@
+//! A reader for tasks.
+//!
+//! ```text
+//!   files ──▶ a thread with a `Reader` ──▶ a follower's channel ──▶ the task ──▶ its progress ──▶ handlers
+//! ```
+//!
+//! The follower keeps the journal's numbers. So the progress of its receiver tells which entries are applied.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::{Duration, SystemTime};
+
+use parking_lot::Mutex;
+
+use super::entry::{Entry, Record};
+use super::error::{Error, Result};
+use super::reader::Reader;
+use super::shared::Shared;
+use super::threads::spawn;
+use crate::codec::error::panic_message;
+use crate::error::HandledError;
+use crate::sync::{Sleep, cooperative};
+use crate::{Follower, Forwarder, Progress, Receiver, Seq};
+
+/// The entries that the thread reads ahead.
+const READ_AHEAD: usize = 256;
+
+/// Reads the entries of a journal in a task, on any runtime. [`Reader::into_async`] makes it.
+///
+/// An entry counts as *applied* when the task asks for the next one. Other tasks wait for that with
+/// [`progress`](Self::progress). [The manual](super#a-service-on-tasks) has the pattern.
+pub struct AsyncReader<T: Send + 'static> {
+    /// None after the end. Its drop ends the waits for entries that never come.
+    entries: Option<Receiver<Entry<T>>>,
+    progress: Progress,
+    /// How the thread has ended. It is set before the channel closes.
+    end: Arc<Mutex<Result>>,
+    writer: Option<Arc<Shared>>,
+    position: Seq,
+    /// The last number on the disk when this reader was made. The highest of all if damage hides it.
+    stored: Seq,
+    /// Whether a tick was requested since the last entry.
+    awaits_tick: bool,
+}
+
+impl<T: Send + 'static> Reader<T> {
+    /// Turns this into a reader for a task. A thread then reads and decodes up to 256 entries ahead of it.
+    ///
+    /// # Blocking
+    ///
+    /// A reader from [`open`](Self::open) looks for records behind an old head, as [`try_recv`](Self::try_recv) does.
+    ///
+    /// # Errors
+    ///
+    /// If the system refuses a thread, or the head cannot be read.
+    pub fn into_async(mut self) -> Result<AsyncReader<T>> {
+        let stored = match self.confirmed_end()? {
+            (_, Some(Err(error))) if error.is_damage() => Seq::MAX,
+            (last, _) => last,
+        };
+        let channel = Follower::new().options().capacity(READ_AHEAD).channel();
+        let (mut forwarder, mut entries) = channel.expect("the capacity is valid");
+        // The program has applied all up to there, by loading its snapshot.
+        forwarder.advance(self.position()).ok();
+        let reader = AsyncReader {
+            progress: entries.progress(),
+            entries: Some(entries),
+            end: Arc::new(Mutex::new(Ok(()))),
+            writer: self.writer().cloned(),
+            position: self.position(),
+            stored,
+            awaits_tick: false,
+        };
+
+        let (progress, end) = (reader.progress(), reader.end.clone());
+        self.writer().iter().flat_map(|it| it.lost()).for_each(|seqs| progress.add_lost(&seqs));
+        spawn("mainspring-read", &self.cursor.folder().clone(), move || {
+            let result =
+                catch_unwind(AssertUnwindSafe(|| self.forward_all(&mut forwarder, &progress)));
+            *end.lock() = result.unwrap_or_else(|panic| {
+                Err(Error::Panicked { message: panic_message(&*panic).into() })
+            });
+        })?;
+        Ok(reader)
+    }
+
+    /// Passes the entries on, until they end or their receiver is dropped.
+    fn forward_all(&mut self, forwarder: &mut Forwarder<Entry<T>>, progress: &Progress) -> Result {
+        while !forwarder.is_closed() {
+            match self.recv_timeout(Duration::ZERO) {
+                Ok(Some(entry)) => {
+                    let (seq, is_gap) = (entry.seq, matches!(entry.record, Record::Gap(_)));
+                    if is_gap && self.writer().is_some_and(|writer| writer.is_lost(seq)) {
+                        progress.add_lost(&(seq.get()..=seq.get()));
+                    }
+                    forwarder.forward(seq, entry).ok();
+                }
+                // A dropped receiver counts as infinitely far.
+                Err(Error::Timeout) => self.rest(Duration::MAX, progress.reached(Seq::MAX)),
+                end => return end.map(drop),
+            }
+        }
+        Ok(())
+    }
+}
+
+impl<T: Send + 'static> AsyncReader<T> {
+    /// Returns the next entry; waits until there is one. Returns none when the journal has closed, and all is read.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: dropping the future loses no entry.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Reader::recv`], among them the failure of the journal. Each further call returns the same error.
+    pub async fn recv(&mut self) -> Result<Option<Entry<T>>> {
+        self.recv_by(None).await
+    }
+
+    /// Returns the next entry; makes sure that one comes by the time `tick_at`, as [`Reader::recv_by`] does. Returns
+    /// none when the journal has closed, and all is read.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: dropping the future loses no entry, and the next call asks for no second tick.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Reader::recv`], among them the failure of the journal. Each further call returns the same error.
+    pub async fn recv_by(&mut self, tick_at: Option<SystemTime>) -> Result<Option<Entry<T>>> {
+        if let Some(entry) = self.next_entry(tick_at).await {
+            (self.position, self.awaits_tick) = (entry.seq, false);
+            return Ok(Some(entry));
+        }
+        self.entries = None;
+        cooperative(async { self.end.lock().clone().map(|()| None) }).await
+    }
+
+    async fn next_entry(&mut self, tick_at: Option<SystemTime>) -> Option<Entry<T>> {
+        let Self { entries, writer, position, awaits_tick, .. } = self;
+        let mut next = pin!(entries.as_mut()?.recv_async());
+        let mut alarm = None::<Sleep>;
+        let received = poll_fn(|cx| {
+            let received = next.as_mut().poll(cx);
+            // While the thread has entries to bring, one of those may have the time.
+            while received.is_pending()
+                && !*awaits_tick
+                && let (Some(at), Some(writer)) = (tick_at, &writer)
+                && writer.head().last <= *position
+                && alarm.as_mut().is_none_or(|alarm| Pin::new(alarm).poll(cx) == Poll::Ready(()))
+            {
+                alarm = writer.request_tick_at(at).map(Sleep::after);
+                *awaits_tick = alarm.is_none();
+            }
+            received
+        });
+        received.await.ok().map(|(_, entry)| entry)
+    }
+
+    /// Returns the number of the last entry that was returned, or the number after which the reader has begun.
+    pub fn position(&self) -> Seq {
+        self.position
+    }
+
+    /// Returns a handle that tells which entries are applied, under the journal's numbers.
+    ///
+    /// A handler passes the number of its message to [`wait_handled_async`](Progress::wait_handled_async). That fails
+    /// if the journal has refused the message, or if the journal or this reader has ended before it. After such an end,
+    /// **the next recovery may still apply the message**. Do not use [`reached`](Progress::reached): it succeeds then.
+    pub fn progress(&self) -> Progress {
+        self.progress.clone()
+    }
+
+    /// Waits until all entries are applied that were on the disk when this reader was made.
+    ///
+    /// Returns how far the task has come. Before that, its state is older than what clients were told.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future only ends the wait.
+    ///
+    /// # Errors
+    ///
+    /// If this reader has returned an error before, or was dropped. Only the task that reads has the cause.
+    ///
+    /// # Deadlocks
+    ///
+    /// The task that reads has to go on meanwhile.
+    pub fn recovered(&self) -> impl Future<Output = Result<Seq, HandledError>> + Send + use<T> {
+        let (progress, stored) = (self.progress(), self.stored);
+        async move { progress.wait_handled_async(stored).await }
+    }
+}
+
+impl<T: Send + 'static> fmt::Debug for AsyncReader<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AsyncReader").field("position", &self.position).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,73 @@
+//! The shapes of the types that have written a journal.
+//!
+//! A writer whose type differs from that of the last record stores `N.shape`, and begins the segment `N.log`. So a
+//! reader has to look for a new shape only when it enters a segment. A shape without a record behind it binds nothing.
+
+use super::folder::{Folder, Listing, shape_name};
+use super::format::Id;
+use super::framed::Framed;
+use crate::Seq;
+use crate::codec::compact::layout_conflict;
+use crate::journal::entry::Schema;
+use crate::journal::error::{Error, Result};
+
+/// The messages that a program writes or reads.
+#[derive(Clone)]
+pub(in crate::journal) struct MessageType {
+    pub(in crate::journal) schema: Schema,
+    /// None if the codec has no shapes, or nothing has to be compared.
+    pub(in crate::journal) shape: Option<String>,
+}
+
+impl MessageType {
+    /// Returns what stands in front of the shape in its file.
+    fn prefix(&self) -> Vec<u8> {
+        [&[self.schema.name.len() as u8], self.schema.name.as_bytes()].concat()
+    }
+
+    /// Fails if this type would misread the records of a stored shape. Returns whether that shape is its own.
+    pub(super) fn compare(&self, folder: &Folder, id: Id, after: Seq) -> Result<bool> {
+        let Some(own) = &self.shape else { return Ok(false) };
+        let content = Framed::Shape(after).read(folder, id)?.unwrap_or_default();
+        let Some(stored) = content.strip_prefix(&self.prefix()[..]) else { return Ok(false) };
+        if stored == own.as_bytes() {
+            return Ok(true);
+        }
+        match layout_conflict(&String::from_utf8_lossy(stored), own) {
+            Some(change) => Err(Error::OtherType { schema: self.schema.name.clone(), change }),
+            None => Ok(false),
+        }
+    }
+
+    /// Compares the type with each shape of the records up to `last`. Returns whether it needs a new file.
+    pub(super) fn compare_all(
+        &self,
+        folder: &Folder,
+        id: Id,
+        listing: &Listing,
+        last: Seq,
+    ) -> Result<bool> {
+        let mut is_stored = false;
+        for &after in listing.shapes.iter().filter(|after| **after < last) {
+            is_stored = self.compare(folder, id, after)?;
+        }
+        Ok(self.shape.is_some() && !is_stored)
+    }
+
+    /// Stores the shape for the records after a number.
+    pub(super) fn store(&self, folder: &Folder, id: Id, after: Seq) -> Result {
+        let shape = self.shape.as_deref().unwrap_or_default();
+        Framed::Shape(after).write(folder, id, &[&self.prefix(), shape.as_bytes()].concat())
+    }
+}
+
+impl Folder {
+    /// Removes the shapes that have no record, in a journal that ends at `last`.
+    pub(super) fn remove_unused_shapes(&self, listing: &Listing, last: Seq) -> Result {
+        for &after in listing.shapes.iter().filter(|after| **after >= last) {
+            self.remove(&shape_name(after))?;
+            self.sync_names()?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,18 @@
+//! What an operator does with a whole journal.
+//!
+//! | file | content |
+//! |---|---|
+//! | `report` | what a check tells |
+//! | `check` | reading everything, and finding the part that a recovery can use |
+//! | `cut` | moving the rest aside |
+//! | `copy` | backing up a journal beside its writer |
+
+mod check;
+mod copy;
+mod cut;
+mod report;
+
+pub use check::check;
+pub use copy::{Copied, copy};
+pub use cut::{Cut, cut};
+pub use report::{Repair, Report, SegmentReport};

@@ -1,0 +1,72 @@
+//! What the handle of a journal does that blocks, whatever the type of the messages.
+
+use std::sync::Arc;
+use std::thread::Thread;
+
+use parking_lot::Mutex;
+
+use super::error::{Error, Result};
+use super::files::{Folder, Id, Lock};
+use super::shared::{Request, Shared};
+use crate::sync::block_on;
+use crate::{Address, Sender, Seq};
+
+pub(super) struct Running {
+    pub(super) folder: Folder,
+    pub(super) id: Id,
+    pub(super) shared: Arc<Shared>,
+    pub(super) writer: Thread,
+    /// The process of that thread.
+    pub(super) process: u32,
+    pub(super) inputs: Vec<Address<()>>,
+    /// Sends the request to close, once. It has a lane of its own, which ticks cannot fill.
+    pub(super) closer: Mutex<Option<Sender<Request>>>,
+    /// None once the journal is closed. The writer has it, too. The mutex also keeps `save` and `prune` apart.
+    pub(super) folder_lock: Arc<Mutex<Option<Lock>>>,
+}
+
+impl Running {
+    pub(super) fn save(&self, seq: Seq, state: &[u8]) -> Result {
+        let last = self.shared.head().last;
+        if seq > last {
+            return Err(Error::Ahead { last });
+        }
+        self.with_lock(|| self.folder.save(self.id, seq, state))
+    }
+
+    pub(super) fn prune(&self, up_to: Seq) -> Result {
+        self.with_lock(|| self.folder.prune(self.id, up_to, self.shared.head()))
+    }
+
+    /// Changes the folder, unless it has another history by now. After a close, takes its lock again for that time.
+    fn with_lock(&self, change: impl FnOnce() -> Result) -> Result {
+        let lock = self.folder_lock.lock();
+        let _again = if lock.is_none() { Some(self.folder.lock_alone()?) } else { None };
+        if let (_, Some(Err(error @ Error::Replaced { .. }))) = self.shared.head_and_end() {
+            return Err(error);
+        }
+        if lock.is_none() {
+            self.folder.check_id(self.id)?;
+        }
+        change()
+    }
+
+    pub(super) fn close(&self) -> Result<Seq> {
+        self.request_close();
+        let end = block_on(self.shared.clone().ended());
+        *self.folder_lock.lock() = None;
+        end
+    }
+
+    pub(super) fn request_close(&self) {
+        let Some(mut closer) = self.closer.lock().take() else { return };
+        let writer = self.writer.clone();
+        Address::close_channels_then(&self.inputs, move || {
+            // The send fails only if the writer has ended.
+            closer.send(Request::Close).ok();
+            writer.unpark();
+        });
+        // An engine that has closed may not make that call.
+        self.writer.unpark();
+    }
+}
