@@ -8,6 +8,8 @@ use std::io::{BufRead, BufReader, Lines, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::mpsc;
+use std::thread;
 use std::time::Duration;
 
 use mainspring::Seq;
@@ -89,6 +91,96 @@ fn after_a_kill_the_exchange_and_its_follower_have_the_same_book() {
     let mut seller = exchange.client("seller");
     assert_eq!((seller("book"), seller("cancel 6")), (book.clone(), "order 6 cancelled".into()));
     assert!(exchange.next_line_with("follower at 117").ends_with(&book));
+}
+
+/// A client that places orders which rest, and sends each again until it has the answer.
+#[derive(Default)]
+struct Trader {
+    name: String,
+    /// The order for each id, as it was answered.
+    orders: Vec<String>,
+    /// Whether the exchange may have stored requests that it has not answered.
+    is_in_doubt: bool,
+}
+
+impl Trader {
+    /// The requests that are on their way at one time.
+    const WINDOW: usize = 3;
+
+    /// Trades until the connection ends. Reports each new answer.
+    fn trade(&mut self, address: &str, answered: &mpsc::Sender<()>) -> Option<()> {
+        let mut socket = TcpStream::connect(address).ok()?;
+        socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        let mut answers = BufReader::new(socket.try_clone().unwrap()).lines().map_while(Result::ok);
+        // A failed write must not cost the answers that have come.
+        let mut send = |line: String| socket.write_all((line + "\n").as_bytes()).ok();
+        send(format!("{}\norders", self.name));
+        self.compare(&answers.nth(1)?);
+
+        // The last request that has its answer is sent again, too.
+        let (known, first) = (self.orders.len(), self.orders.len().saturating_sub(1));
+        let mut unsent = (first..).map(|id| format!("{id} buy 50 3600"));
+        send(Vec::from_iter(unsent.by_ref().take(Self::WINDOW)).join("\n"));
+        for (id, answer) in (first..).zip(answers) {
+            let order = answer
+                .strip_prefix(&format!("{id}: order "))
+                .and_then(|it| it.strip_suffix(" rests"));
+            if id >= known {
+                self.orders.push(order.expect(&answer).to_owned());
+                answered.send(()).unwrap();
+            }
+            assert_eq!(order, Some(&*self.orders[id]), "a retry has another answer");
+            self.is_in_doubt &= self.orders.len() < known + Self::WINDOW;
+            send(unsent.next()?);
+        }
+        None
+    }
+
+    fn compare(&self, line: &str) {
+        let resting = Vec::from_iter(line.split(' ').skip(2).map(str::to_owned));
+        assert!(resting.starts_with(&self.orders), "lost, doubled or stale: {line}");
+        let unanswered = resting.len() - self.orders.len();
+        assert!(
+            unanswered <= if self.is_in_doubt { Self::WINDOW } else { 0 },
+            "{unanswered} unanswered"
+        );
+    }
+}
+
+#[test]
+fn clients_that_retry_get_each_order_once_through_50_kills_and_20_orderly_stops() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut traders = ["a", "b", "c"].map(|name| Trader { name: name.into(), ..Trader::default() });
+    let mut exact_checks = 0;
+    for life in 0..70 {
+        let (mut exchange, is_orderly) = (Exchange::start(folder.path()), life % 7 >= 5);
+        let Exchange { child, printed, address } = &mut exchange;
+        let (answered, answers) = mpsc::channel();
+        thread::scope(|scope| {
+            scope.spawn(|| printed.for_each(drop));
+            for trader in &mut traders {
+                let (answered, address) = (answered.clone(), &*address);
+                scope.spawn(move || trader.trade(address, &answered));
+            }
+            drop(answered);
+
+            // Some ends meet the recovery.
+            answers.iter().take(life * 13 % 10 * 6).for_each(drop);
+            let signal = if is_orderly { "TERM" } else { "KILL" };
+            let script = format!("kill -{signal} {}", child.id());
+            assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success());
+            assert_eq!(child.wait().unwrap().success(), is_orderly, "life {life}");
+        });
+        for trader in &mut traders {
+            trader.is_in_doubt |= !is_orderly;
+            exact_checks += usize::from(!trader.is_in_doubt);
+        }
+    }
+
+    let exchange = Exchange::start(folder.path());
+    traders.iter().for_each(|trader| trader.compare(&exchange.client(&trader.name)("orders")));
+    let orders: usize = traders.iter().map(|trader| trader.orders.len()).sum();
+    assert!(orders >= 1890 && exact_checks >= 15, "{orders} orders, {exact_checks} checks");
 }
 
 /// `recorded_day` is the journal of a run with the made-up traders. `answers.txt` is what its follower has printed.

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
+use mainspring::Seq;
 use mainspring::journal::{Entry, Record, Timers};
 use serde::{Deserialize, Serialize};
 
-/// Names the encoding of [`Input`] and of [`Book`]. A change of either needs a new name.
+/// Names the encoding of [`Input`] and of [`Book`]. Only a variant at the end, and a default field of
+/// the book, can be added without a new name.
 pub(crate) const SCHEMA: &str = "exchange/1";
+/// For so many of its highest ids, a client gets its answer again.
+const ANSWERS_KEPT: usize = 16;
 
 /// A request of a client. A journal cannot hold a connection, so the answer finds the client by its name.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -17,11 +21,22 @@ pub(crate) struct Input {
     pub(crate) request: Request,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    Place { side: Side, price: u32, life_ms: u32 },
-    Cancel { order: u64 },
+    Place {
+        side: Side,
+        price: u32,
+        life_ms: u32,
+    },
+    Cancel {
+        order: u64,
+    },
     ShowBook,
+    /// A request that is applied once, however often its client sends it under this id.
+    Once {
+        id: u64,
+        request: Box<Self>,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,39 +58,90 @@ struct Order {
 pub(crate) struct Book {
     orders: BTreeMap<u64, Order>,
     expiry: Timers<u64>,
+    /// The answers by client and id. They are part of the state, so a retry is also known after a restart.
+    #[serde(default)]
+    answers: BTreeMap<String, BTreeMap<u64, String>>,
 }
 
 impl Book {
     /// Returns when the next order expires.
-    pub(crate) fn next_expiry(&self) -> Option<std::time::SystemTime> {
+    pub(crate) fn next_expiry(&self) -> Option<SystemTime> {
         self.expiry.first()
+    }
+
+    /// Returns a line with the resting orders of a client.
+    pub(crate) fn orders_of(&self, client: &str) -> String {
+        let own = self.orders.iter().filter(|(_, order)| order.client == client);
+        own.fold("your orders:".into(), |line, (id, _)| format!("{line} {id}"))
     }
 
     /// Applies an entry. `tell` gets a client's name and a line for it.
     pub(crate) fn apply(&mut self, entry: Entry<Input>, mut tell: impl FnMut(&str, String)) {
         while let Some(id) = self.expiry.take_due(entry.time) {
-            self.end(id, "expired", &mut tell);
+            tell(&self.remove(id).client, format!("order {id} expired"));
         }
         // A tick has only moved the time. The inputs never skip, so there is no gap.
         let Record::Message(Input { client, request }) = entry.record else { return };
 
+        let mut filled = None;
+        tell(&client, self.answer(&client, request, (entry.seq, entry.time), &mut filled));
+        if let Some((id, order)) = filled {
+            tell(&order.client, format!("order {id} filled at {}", order.price));
+        }
+    }
+
+    /// Applies a request, and returns its answer. `filled` gets the resting order that it takes, with its id.
+    fn answer(
+        &mut self,
+        client: &str,
+        request: Request,
+        (seq, time): (Seq, SystemTime),
+        filled: &mut Option<(u64, Order)>,
+    ) -> String {
         match request {
             Request::Place { side, price, life_ms } => {
-                let (id, order) = (entry.seq.get(), Order { client, side, price });
+                let (id, order) = (seq.get(), Order { client: client.into(), side, price });
                 if let Some((resting, price)) = self.best_match(&order) {
-                    tell(&order.client, format!("order {id} filled at {price}"));
-                    self.end(resting, &format!("filled at {price}"), &mut tell);
-                } else {
-                    tell(&order.client, format!("order {id} rests"));
-                    self.expiry.set(id, entry.time + Duration::from_millis(life_ms.into()));
-                    self.orders.insert(id, order);
+                    *filled = Some((resting, self.remove(resting)));
+                    return format!("order {id} filled at {price}");
                 }
+                self.expiry.set(id, time + Duration::from_millis(life_ms.into()));
+                self.orders.insert(id, order);
+                format!("order {id} rests")
             }
-            Request::Cancel { order } => match self.orders.get(&order) {
-                Some(own) if own.client == client => self.end(order, "cancelled", &mut tell),
-                _ => tell(&client, format!("order {order} is not yours, or has ended")),
-            },
-            Request::ShowBook => tell(&client, self.to_string()),
+            Request::Cancel { order } => {
+                if self.orders.get(&order).is_none_or(|it| it.client != client) {
+                    return format!("order {order} is not yours, or has ended");
+                }
+                self.remove(order);
+                format!("order {order} cancelled")
+            }
+            Request::ShowBook => self.to_string(),
+            Request::Once { id, request } => self.known_answer(client, id).unwrap_or_else(|| {
+                let answer =
+                    format!("{id}: {}", self.answer(client, *request, (seq, time), filled));
+                self.remember(client, id, answer.clone());
+                answer
+            }),
+        }
+    }
+
+    /// Returns the answer for an id that was applied, or may have been.
+    fn known_answer(&self, client: &str, id: u64) -> Option<String> {
+        let answers = self.answers.get(client)?;
+        let is_forgotten = answers.len() == ANSWERS_KEPT && answers.keys().all(|kept| id < *kept);
+        if is_forgotten {
+            Some(format!("{id}: the id is too old"))
+        } else {
+            answers.get(&id).cloned()
+        }
+    }
+
+    fn remember(&mut self, client: &str, id: u64, answer: String) {
+        let answers = self.answers.entry(client.into()).or_default();
+        answers.insert(id, answer);
+        if answers.len() > ANSWERS_KEPT {
+            answers.pop_first();
         }
     }
 
@@ -89,11 +155,9 @@ impl Book {
         }
     }
 
-    fn end(&mut self, id: u64, how: &str, tell: &mut impl FnMut(&str, String)) {
+    fn remove(&mut self, id: u64) -> Order {
         self.expiry.cancel(&id);
-        if let Some(order) = self.orders.remove(&id) {
-            tell(&order.client, format!("order {id} {how}"));
-        }
+        self.orders.remove(&id).expect("the order rests")
     }
 }
 

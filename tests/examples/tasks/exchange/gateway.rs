@@ -1,107 +1,145 @@
 //! The gateways: a task for each connection, which passes requests to the journal, and answers to the client.
 //!
 //! A client's first line is its name. The further lines are `buy PRICE SECONDS`, `sell PRICE SECONDS`, `cancel ORDER`
-//! and `book`.
+//! and `book`. With a rising id in front, as in `7 buy 99 60`, a client can send a line again after it has lost its
+//! connection. `orders` is a query: it is not recorded.
 
-use std::collections::HashMap;
-use std::io;
-use std::sync::{Arc, Mutex};
+use std::pin::pin;
 use std::time::Duration;
 
-use mainspring::SharedSender;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use mainspring::{Progress, Seq, SharedSender};
+use tokio::io::{self, AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
-use super::book::{Input, Request, Side};
+use super::book::{Book, Input, Request, Side};
+use super::matcher::{Call, Clients};
 
-/// A client that leaves so many answers unread is disconnected.
-const UNREAD_MAX: usize = 4096;
-/// How long a client gets answers after its last request.
+/// How long the clients have to take their last answers.
+const GRACE: Duration = Duration::from_secs(5);
+/// How long a client has to close its own direction.
 const LINGER: Duration = Duration::from_secs(1);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const LINE_BYTES_MAX: u64 = 100;
-const USAGE: &str = "say: buy PRICE SECONDS, sell PRICE SECONDS, cancel ORDER, or book";
+const USAGE: &str =
+    "say: [ID] buy PRICE SECONDS, [ID] sell PRICE SECONDS, [ID] cancel ORDER, book, or orders";
 
-/// The connected clients, by their names. A second connection with a name ends the first.
-#[derive(Clone, Default)]
-pub(crate) struct Clients(Arc<Mutex<HashMap<String, mpsc::Sender<String>>>>);
-
-impl Clients {
-    /// Passes a line to a client, if that is connected. It never waits.
-    pub(crate) fn tell(&self, name: &str, line: String) {
-        let mut clients = self.0.lock().expect("no holder panics");
-        if clients.get(name).is_some_and(|client| client.try_send(line).is_err()) {
-            clients.remove(name);
-        }
-    }
-
-    fn connect(&self, name: &str) -> mpsc::Receiver<String> {
-        let (sender, answers) = mpsc::channel(UNREAD_MAX);
-        let mut clients = self.0.lock().expect("no holder panics");
-        clients.retain(|_, client| !client.is_closed());
-        clients.insert(name.to_owned(), sender);
-        answers
-    }
+#[derive(Clone)]
+pub(crate) struct Gateway {
+    pub(crate) requests: SharedSender<Input>,
+    pub(crate) matcher: mpsc::Sender<Call>,
+    /// Which requests the matcher has applied.
+    pub(crate) applied: Progress,
 }
 
-/// Serves clients for as long as the process runs.
-pub(crate) async fn accept(listener: TcpListener, requests: SharedSender<Input>, clients: Clients) {
-    loop {
-        match listener.accept().await {
-            Ok((socket, _)) => drop(tokio::spawn(serve(socket, requests.clone(), clients.clone()))),
-            Err(error) => {
-                // Most often the process has run out of descriptors. No event tells when one is free.
-                eprintln!("a client cannot be accepted: {error}");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+impl Gateway {
+    /// Serves clients until the matcher has ended, and each of them has its answers.
+    pub(crate) async fn accept(self, listener: TcpListener) {
+        let mut connections = JoinSet::new();
+        loop {
+            tokio::select! {
+                accepted = listener.accept() => match accepted {
+                    Ok((socket, _)) => _ = connections.spawn(self.clone().serve(socket)),
+                    Err(error) => {
+                        // Most often the process has run out of descriptors. No event tells when one is free.
+                        eprintln!("a client cannot be accepted: {error}");
+                        sleep(ACCEPT_PAUSE).await;
+                    }
+                },
+                Some(_) = connections.join_next() => {}
+                () = self.matcher.closed() => break,
             }
         }
+        drop(listener);
+        timeout(GRACE, connections.join_all()).await.ok();
+    }
+
+    /// Runs a function in the matcher's task. None if the matcher has ended.
+    pub(crate) async fn ask<R: Send + 'static>(
+        &self,
+        call: impl FnOnce(&Book, &mut Clients) -> R + Send + 'static,
+    ) -> Option<R> {
+        let (reply, result) = oneshot::channel();
+        let call: Call = Box::new(|book, clients| _ = reply.send(call(book, clients)).ok());
+        self.matcher.send(call).await.ok()?;
+        result.await.ok()
+    }
+
+    /// Serves one connection. Any error only ends that.
+    async fn serve(self, mut socket: TcpStream) -> Option<()> {
+        socket.set_nodelay(true).ok()?;
+        let (input, mut output) = socket.split();
+        let mut input = BufReader::new(input);
+        output.write_all(b"your name?\n").await.ok()?;
+        let client = read_line(&mut input).await?;
+        let name = client.clone();
+        let mut answers = self.ask(move |_, clients| clients.connect(&name)).await?;
+
+        {
+            let mut requests = pin!(self.pass_requests(&client, &mut input));
+            loop {
+                tokio::select! {
+                    () = &mut requests, if !answers.is_closed() => answers.close(),
+                    answer = answers.recv() => match answer {
+                        Some(answer) => output.write_all((answer + "\n").as_bytes()).await.ok()?,
+                        None => break,
+                    },
+                }
+            }
+        }
+
+        // A socket that is closed with unread input is reset, which can cost the client its last answers.
+        output.shutdown().await.ok()?;
+        timeout(LINGER, io::copy(&mut input, &mut io::sink())).await.ok().map(drop)
+    }
+
+    /// Passes requests on until the client or the journal ends. Returns when each stored one has its answer.
+    async fn pass_requests(&self, client: &str, input: &mut (impl AsyncBufRead + Unpin)) {
+        let mut last = Seq::ZERO;
+        while let Some(line) = read_line(input).await {
+            let client = client.to_owned();
+            if let Some(request) = parse(&line) {
+                let sent = self.requests.send_stamped_async(Input { client, request }).await;
+                let Ok(seq) = sent else { break };
+                last = seq;
+                continue;
+            }
+
+            // A query sees the client's own earlier requests.
+            let Ok(_) = self.applied.wait_handled_async(last).await else { return };
+            let answered = self.ask(move |book, clients| {
+                let answer = if line == "orders" { book.orders_of(&client) } else { USAGE.into() };
+                clients.tell(&client, answer);
+            });
+            answered.await;
+        }
+        self.applied.wait_handled_async(last).await.ok();
     }
 }
 
-async fn serve(
-    mut socket: TcpStream,
-    requests: SharedSender<Input>,
-    clients: Clients,
-) -> io::Result<()> {
-    socket.set_nodelay(true)?;
-    let (input, mut output) = socket.split();
-    let mut lines = BufReader::new(input).take(LINE_BYTES_MAX).lines();
-    output.write_all(b"your name?\n").await?;
-    let Some(client) = lines.next_line().await? else { return Ok(()) };
-    let mut answers = clients.connect(&client);
-
-    let pass_requests = async {
-        // The limit ends a line that is too long, and with it the connection.
-        while lines.get_ref().limit() > 0 {
-            lines.get_mut().set_limit(LINE_BYTES_MAX);
-            let Some(line) = lines.next_line().await? else { break };
-            let Some(request) = parse(&line) else {
-                clients.tell(&client, USAGE.to_owned());
-                continue;
-            };
-            let input = Input { client: client.clone(), request };
-            requests.send_async(input).await.map_err(io::Error::other)?;
-        }
-        // A client that has closed only its own direction still reads.
-        tokio::time::sleep(LINGER).await;
-        Ok(())
-    };
-    let pass_answers = async {
-        while let Some(answer) = answers.recv().await {
-            output.write_all(format!("{answer}\n").as_bytes()).await?;
-        }
-        Ok(())
-    };
-    tokio::select! {
-        end = pass_requests => end,
-        end = pass_answers => end,
-    }
+/// Returns none at the end of the input, and for a line that is too long or not whole.
+async fn read_line(input: &mut (impl AsyncBufRead + Unpin)) -> Option<String> {
+    let mut line = String::new();
+    input.take(LINE_BYTES_MAX).read_line(&mut line).await.ok()?;
+    Some(line.strip_suffix('\n')?.trim().to_owned())
 }
 
 fn parse(line: &str) -> Option<Request> {
+    match line.split_once(' ').map(|(id, rest)| (id.parse(), rest)) {
+        Some((Ok(id), rest)) => Some(Request::Once { id, request: parse_without_id(rest)?.into() }),
+        _ => parse_without_id(line),
+    }
+}
+
+fn parse_without_id(line: &str) -> Option<Request> {
     let place = |side, price: &str, seconds: &str| {
-        let life_ms = (seconds.parse::<f64>().ok()? * 1000.0) as u32;
+        let life_ms = Duration::try_from_secs_f64(seconds.parse().ok()?)
+            .ok()?
+            .as_millis()
+            .try_into()
+            .unwrap_or(u32::MAX);
         Some(Request::Place { side, price: price.parse().ok()?, life_ms })
     };
     match line.split_whitespace().collect::<Vec<_>>()[..] {

@@ -10,30 +10,34 @@
 //! again: it prints the book that it had. `nc` makes you a client; [`gateway`] has the lines.
 //!
 //! The matcher reads its inputs from the journal, so an answer means that the request is on the disk. Recovery is the
-//! same loop, and so are the follower and the test that replays a day.
+//! same loop, and so are the follower and the test that replays a day. Clients are served only after the recovery.
+//! Ctrl-C closes the journal: the matcher then applies and answers all that was stored, and saves a snapshot.
 
 #![expect(clippy::print_stdout, reason = "an example")]
 
 mod book;
 mod gateway;
+mod matcher;
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
-use std::{env, io, thread};
+use std::{env, io};
 
 use mainspring::journal::{self, Journal, Postcard, Reader, latest_snapshot};
 use mainspring::{Engine, Seq};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc;
 
-use book::{Book, Input, SCHEMA};
-use gateway::Clients;
+use book::{Book, SCHEMA};
+use gateway::Gateway;
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// Both are small, so that a short run has snapshots and prunes.
-const SNAPSHOT_EVERY: u64 = 100;
+/// It is small, so that a short run prunes.
 const SEGMENT_BYTES: u32 = 16 << 10;
 
 const USAGE: &str =
@@ -60,23 +64,46 @@ async fn run(folder: &str, has_traders: bool) -> Result {
     let recovered = journal.last();
     let engine = Engine::builder().start_after(recovered).build()?;
     let (requests, input) = engine.channel();
-    let journal = journal.input(input, |it| it).start(&engine)?;
+    let journal = journal.upgrade_only_at_snapshot().input(input, |it| it).start(&engine)?;
+    let (saved, book) = load(folder)?;
+    let entries = journal.read_after(saved)?.into_async()?;
 
+    let (mut interrupt, mut terminate) =
+        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
     println!("process {} serves {address}; its journal is {folder}", std::process::id());
     // The follower ends when its input closes, and so with this process.
     let mut follower = Command::new(env::current_exe()?);
     let mut follower = follower.args([folder, "--follow"]).stdin(Stdio::piped()).spawn()?;
-
-    let clients = Clients::default();
-    tokio::spawn(gateway::accept(listener, requests.into_shared(), clients.clone()));
     for side in ["buy", "sell"].into_iter().filter(|_| has_traders) {
         tokio::spawn(trade(address, side));
     }
 
-    // This thread is none of the runtime's workers, so it may block.
-    let matched = run_matcher(folder, &journal, recovered, &clients);
+    let (matcher, calls) = mpsc::channel(64);
+    let gateway =
+        Gateway { requests: requests.into_shared(), matcher, applied: entries.progress() };
+    let recovery = entries.recovered();
+    let serving = async {
+        // Until then, the book is older than what the clients were told.
+        recovery.await.ok()?;
+        let book = gateway.ask(|book, _| book.to_string()).await?;
+        print_line(format!("recovered up to {recovered}, from a snapshot at {saved}: {book}"));
+        gateway.accept(listener).await;
+        Some(())
+    };
+    let mut matching = pin!(matcher::run(&journal, entries, book, calls));
+    let matching_until_stopped = async {
+        tokio::select! {
+            failed = &mut matching => return failed,
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+        journal.close_async().await.ok();
+        // The matcher gets the rest of the entries, and then the journal's end or its error.
+        matching.await
+    };
+    let (matched, _) = tokio::join!(matching_until_stopped, serving);
     follower.wait()?;
     matched
 }
@@ -92,38 +119,10 @@ fn load(folder: &str) -> Result<(Seq, Book)> {
     Ok((seq, serde_json::from_slice(&state)?))
 }
 
-/// Applies the stored inputs, and then the new ones. The answers to the stored ones were given before.
-fn run_matcher(
-    folder: &str,
-    journal: &Journal<Input>,
-    recovered: Seq,
-    clients: &Clients,
-) -> Result {
-    let (mut saved, mut book) = load(folder)?;
-    let mut inputs = journal.read_after(saved)?;
-    loop {
-        if inputs.position() == recovered {
-            print_line(format!("recovered up to {recovered}, from a snapshot at {saved}: {book}"));
-        }
-        let Some(entry) = inputs.recv_by(book.next_expiry())? else { return Ok(()) };
-        let seq = entry.seq;
-        book.apply(entry, |client, line| {
-            if seq > recovered {
-                clients.tell(client, line);
-            }
-        });
-
-        if seq.get() - saved.get() >= SNAPSHOT_EVERY {
-            journal.save(seq, &serde_json::to_vec(&book)?)?;
-            // The snapshot before stays usable.
-            journal.prune(std::mem::replace(&mut saved, seq))?;
-        }
-    }
-}
-
 /// Keeps a copy of the book, and prints what each client is told.
 fn follow(folder: &str) -> Result {
-    thread::spawn(|| {
+    // This only ties the process to its parent.
+    std::thread::spawn(|| {
         io::copy(&mut io::stdin(), &mut io::sink()).ok();
         std::process::exit(0)
     });
