@@ -7,7 +7,7 @@
 //! | a link to another page | a link to the module of that page |
 //! | a link to any other file | its text |
 //! | an SVG picture | the picture, embedded |
-//! | an example marked `rust,needs_net` | a doctest that does nothing without the feature `net` |
+//! | an example marked `rust,needs_net` or `rust,needs_journal` | a doctest that does nothing without that feature |
 //! | an example marked `rust,needs_router` | a doctest that is only compiled |
 
 use std::fmt::Write;
@@ -40,11 +40,15 @@ pub(crate) fn section_of_readme(readme: &str, heading: &str, docs: &Path) -> Res
 
 /// `block` begins with the language of the example, and its marks.
 fn example(block: &str) -> String {
-    if let Some(code) = block.strip_prefix("rust,needs_net") {
-        // Rustdoc hides the added lines. The example's `main` becomes a function within another one.
-        format!("rust\n# fn main() {{ #[cfg(feature = \"net\")] {{{code}\n# main().unwrap() }} }}")
-    } else if let Some(code) = block.strip_prefix("rust,needs_router") {
+    if let Some(code) = block.strip_prefix("rust,needs_router") {
         format!("rust,no_run{code}")
+    } else if let Some((feature, code)) =
+        block.strip_prefix("rust,needs_").and_then(|it| it.split_once('\n'))
+    {
+        // Rustdoc hides the added lines. The example's `main` becomes a function within another one.
+        format!(
+            "rust\n# fn main() {{ #[cfg(feature = {feature:?})] {{\n{code}\n# main().unwrap() }} }}"
+        )
     } else {
         block.to_owned()
     }
