@@ -49,6 +49,7 @@ pub struct AsyncReader<T: Send + 'static> {
 
 impl<T: Send + 'static> Reader<T> {
     /// Turns this into a reader for a task. A thread then reads and decodes up to 256 entries ahead of it.
+    /// If the process has no free descriptor for the next segment, that thread waits for one.
     ///
     /// # Blocking
     ///
@@ -99,8 +100,11 @@ impl<T: Send + 'static> Reader<T> {
                     }
                     forwarder.forward(seq, entry).ok();
                 }
-                // A dropped receiver counts as infinitely far.
-                Err(Error::Timeout) => self.rest(Duration::MAX, progress.reached(Seq::MAX)),
+                // The task cannot try again after an error, so the thread waits for a descriptor.
+                Err(error) if matches!(error, Error::Timeout) || error.lacks_descriptors() => {
+                    // A dropped receiver counts as infinitely far.
+                    self.rest(Duration::MAX, progress.reached(Seq::MAX));
+                }
                 end => return end.map(drop),
             }
         }

@@ -189,7 +189,7 @@ impl<T: Send + 'static> Builder<T> {
         let shared = Arc::new(Shared::new(head, time, ticks));
         // No input has these numbers. An earlier journal of this engine may have lost them.
         let passed = inputs.caught_up_to();
-        if passed > head.last {
+        if passed > head.last && inputs.follows_ended_store() {
             shared.add_lost(head.last.get() + 1..=passed.get());
         }
 

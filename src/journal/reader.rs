@@ -127,7 +127,7 @@ impl<T: 'static> Reader<T> {
     ///
     /// # Blocking
     ///
-    /// Reads from the disk, and blocks the thread until the next record is synced. Also waits for a free descriptor.
+    /// Reads from the disk, and blocks the thread until the next record is synced.
     ///
     /// # Errors
     ///
@@ -272,10 +272,10 @@ impl<T: 'static> Reader<T> {
     fn wait(&mut self, mut tick_at: Option<SystemTime>, timeout: Option<Duration>) -> Result<bool> {
         let deadline = timeout.and_then(|timeout| now().checked_add(timeout));
         loop {
-            match self.look() {
-                Ok(News::Nothing) => {}
-                Err(error) if error.lacks_descriptors() => {}
-                news => return Ok(news? == News::Records),
+            match self.look()? {
+                News::Records => return Ok(true),
+                News::Closed => return Ok(false),
+                News::Nothing => {}
             }
             let mut time_left = deadline.map(|it| it.saturating_duration_since(now()));
             if time_left == Some(Duration::ZERO) {

@@ -126,6 +126,7 @@ impl<T: Send + 'static> Writer<T> {
             log!(ERROR, cause = error; "the journal has ended");
             inputs.end_early(self.unstored);
         }
+        inputs.note_end_of_store();
         // A caller that learns of the end finds its senders closed.
         drop_catching(inputs, &mut None);
         self.shared.end(end);

@@ -252,6 +252,13 @@ impl Simulated {
         self.0.1.notify_all();
     }
 
+    /// Waits until a caller has paused between two polls.
+    pub(crate) fn wait_for_pause(&self) {
+        let limit = Duration::from_secs(60);
+        let waited = self.0.1.wait_while_for(&mut self.state(), |it| it.pause_max.is_zero(), limit);
+        assert!(!waited.timed_out());
+    }
+
     /// Waits until a sync is held back.
     pub(crate) fn wait_for_stalled_sync(&self) {
         self.0.1.wait_while(&mut self.state(), |state| state.waiting_syncs == 0);
@@ -341,6 +348,7 @@ impl Disk for Simulated {
     fn pause(&self, time: Duration) {
         let mut state = self.state();
         state.pause_max = time.max(state.pause_max);
+        self.0.1.notify_all();
     }
 }
 

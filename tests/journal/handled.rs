@@ -123,3 +123,17 @@ fn a_second_journal_of_one_engine_confirms_no_number_that_the_first_has_lost() {
     let _applying = smol::spawn(async move { while let Ok(Some(_)) = entries.recv().await {} });
     assert!(applied.wait_handled(early).is_ok() && applied.wait_handled(4.into()).is_err());
 }
+
+#[test]
+fn a_wait_for_another_event_from_before_the_start_ends_with_the_next_record() {
+    let engine = Engine::new();
+    let (mut other, mut unrecorded) = engine.channel();
+    let event = other.send_stamped(()).unwrap();
+    unrecorded.recv().unwrap();
+
+    let (mut sender, input) = engine.channel();
+    let journal = open(&Simulated::default()).input(input, |it| it).start(&engine).unwrap();
+    assert_fails!(journal.wait_for_timeout(event, Duration::ZERO), Error::Timeout);
+    let next = sender.send_stamped(message(1)).unwrap();
+    assert_eq!(journal.wait_for(event).unwrap(), next);
+}

@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::sync::Arc;
-use std::time::Duration;
 
 use mainspring::Seq;
 use mainspring::journal::{self, Error, Journal, Raw};
@@ -72,17 +71,24 @@ fn the_writer_writes_a_head_again_that_was_deleted_or_replaced() {
 }
 
 #[test]
-fn without_descriptors_the_segment_grows_and_a_reader_waits() {
+fn without_descriptors_the_segment_grows_and_readers_go_on_afterwards() {
     let disk = closed_journal(4);
     let mut running = Running::on(&disk);
-    let mut reader = running.journal.read_after(2.into()).unwrap();
+    let [mut reader, for_task] = [(); 2].map(|()| running.journal.read_after(2.into()).unwrap());
     disk.state().lacks_descriptors = true;
     running.store_all(5..=12);
     assert_eq!(reader.recv().unwrap().unwrap().seq.get(), 3);
-    assert_fails!(reader.recv_timeout(Duration::from_millis(1)), Error::Timeout);
+    assert_fails!(reader.recv(), Error::Io { action: "open", .. });
+    let mut entries = for_task.into_async().unwrap();
+    disk.wait_for_pause();
 
     disk.state().lacks_descriptors = false;
     assert_eq!(reader.recv_timeout(LONG).unwrap().unwrap().seq.get(), 4);
+    assert_eq!(
+        [(); 2].map(|()| smol::block_on(entries.recv()).unwrap().unwrap().seq.get()),
+        [3, 4]
+    );
+    drop(entries);
     running.store_all([13]);
     disk.state().lacks_descriptors = true;
     running.journal.close().unwrap();

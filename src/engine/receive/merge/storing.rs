@@ -41,6 +41,18 @@ impl<M: 'static> Merge<M> {
         });
     }
 
+    /// The store takes no further message.
+    pub(crate) fn note_end_of_store(&self) {
+        if let Some(shard) = &self.reader.shard {
+            shard.engine.ended_stores.add(1);
+        }
+    }
+
+    /// Whether another store of the engine has ended, and so may have lost messages.
+    pub(crate) fn follows_ended_store(&self) -> bool {
+        self.reader.shard.as_ref().is_some_and(|shard| shard.engine.ended_stores.get() > 0)
+    }
+
     /// The store has failed, and has lost so many messages that it had received. No progress moves any more.
     pub(crate) fn end_early(&mut self, lost: u64) {
         let Some(shard) = &self.reader.shard else { return };
