@@ -23,6 +23,9 @@ models! {
     a_writer_reserves_beside_the_sweeper, 3, 100;
     a_writer_reads_the_number_that_the_sweeper_has_reserved, 2, 20;
     a_writer_reserves_twice_beside_the_sweeper, 2, 100;
+    a_further_cell_is_claimed_beside_the_receiver, 2, 100;
+    a_further_cell_is_claimed_beside_the_sweeper_and_the_receiver, 2, 100;
+    a_shared_sender_stamps_beside_its_receiver, 2, 100;
     a_writer_reserves_beside_the_sweeper_and_its_receiver, 3, 100;
     a_shared_sender_learns_of_the_number_that_the_sweeper_has_reserved, 2, 100;
     two_writers_reserve_beside_their_receiver, 2, 100;
@@ -131,6 +134,40 @@ fn a_writer_sends_and_waits_beside_the_sweeper_and_its_receiver() {
     let (stamped, _tx) = writer.join().unwrap();
     sweeper.join().unwrap();
     check(&engine, rx, 1, Some(early), &stamped);
+}
+
+/// The receiver's step finds the cell unused, under way, or with its number.
+fn a_further_cell_is_claimed_beside_the_receiver() {
+    let engine = engine(4, 2);
+    let (mut tx, mut rx) = used_channel(&engine);
+    let first = tx.send_stamped(1).unwrap();
+    let writer = stamp(tx, [2]);
+    let early = rx.try_recv().unwrap();
+    let ([second], _tx) = writer.join().unwrap();
+    check(&engine, rx, 1, Some(early), &[(first, 1), second]);
+}
+
+fn a_further_cell_is_claimed_beside_the_sweeper_and_the_receiver() {
+    let engine = engine(4, 2);
+    let (mut tx, mut rx) = used_channel(&engine);
+    let first = tx.send_stamped(1).unwrap();
+    tx.send(2).unwrap();
+    let (writer, sweeper) = (reserve_beside(tx), sweep_beside(&engine));
+    let early = rx.try_recv().unwrap();
+    let mut tx = writer.join().unwrap();
+    sweeper.join().unwrap();
+    check(&engine, rx, 1, Some(early), &[(first, 1), (tx.stamped().unwrap(), 2)]);
+}
+
+/// The sender claims under its lock, or finds the shard held and waits in its queue. The receiver may be parked.
+fn a_shared_sender_stamps_beside_its_receiver() {
+    let engine = engine(2, 2);
+    let (tx, mut rx) = used_channel(&engine);
+    sweep(&engine);
+    let shared = tx.into_shared();
+    let writer = thread::spawn(move || (shared.send_stamped(1), shared));
+    assert_eq!(rx.recv(), Ok((Seq::new(2), 1)));
+    assert_eq!(writer.join().unwrap().0, Ok(Seq::new(2)));
 }
 
 /// The first attempt of the queue can find the shard held. The sweeper's claim wakes no writer.

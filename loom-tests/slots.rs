@@ -1,5 +1,9 @@
 //! Slots: states are published while other threads read, pin, take over, wait.
 
+use std::pin::pin;
+use std::task::{Context, Waker};
+use std::time::Duration;
+
 use loom::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use loom::sync::{Arc, Mutex};
 use loom::thread;
@@ -9,6 +13,7 @@ use mainspring::{Cut, Seq, publish_all};
 use crate::harness::{models, must_reach, reach};
 use crate::marks::by_hand;
 use crate::promises::engine;
+use crate::tasks::block_on;
 
 models! {
     a_state_is_read_whole_with_its_number, 3, 1000;
@@ -17,6 +22,8 @@ models! {
     the_last_owner_of_a_state_drops_it, 4, 200;
     a_wait_for_a_change_ends_with_it, 3, 500;
     a_wait_for_a_change_ends_with_a_pass, 3, 300;
+    a_task_that_waits_for_a_change_ends_with_it, 3, 50;
+    a_wait_for_a_change_ends_with_the_engine, 2, 50;
     a_wait_for_a_change_ends_with_the_publisher, 2, 300;
     the_end_comes_after_the_last_state, 3, 5000;
     no_state_of_a_fenced_publisher_comes_after_the_fence, 5, 20;
@@ -406,4 +413,26 @@ fn a_state_goes_with_its_cut() {
     publisher.publish(2).unwrap();
     reader.join().unwrap();
     assert_eq!(mainspring::parts::version_count(&slot.latest()), 1);
+}
+
+/// The task has read a state before, so its checks only compare the head of the list.
+fn a_task_that_waits_for_a_change_ends_with_it() {
+    let slot = engine(2, 2).slot();
+    let (mut publisher, mut latest) = (slot.publisher(), slot.latest());
+    publisher.publish(1).unwrap();
+    latest.read();
+    let reader = thread::spawn(move || **block_on(pin!(latest.changed())).unwrap());
+    publisher.publish(2).unwrap();
+    assert_eq!(reader.join().unwrap(), 2);
+}
+
+/// Another reader begins a round, or joins this one's, and leaves it again.
+fn a_wait_for_a_change_ends_with_the_engine() {
+    let engine = engine(2, 2);
+    let slot = engine.slot::<u8>();
+    let (mut staying, mut leaving) = (slot.latest(), slot.latest());
+    let reader = thread::spawn(move || block_on(pin!(staying.changed())).is_err());
+    assert!(pin!(leaving.changed()).poll(&mut Context::from_waker(Waker::noop())).is_pending());
+    drop(engine.close(Duration::ZERO));
+    assert!(reader.join().unwrap());
 }

@@ -1,5 +1,10 @@
 //! A step: a receiver numbers the messages of a broadcaster or an outbox without a pass, also for other receivers.
 
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::task::{Context, Wake, Waker};
+
 use loom::thread;
 use mainspring::parts::hold_shard;
 use mainspring::{Broadcaster, Engine, Event, Group, Notice, Receiver, Seq};
@@ -13,9 +18,11 @@ models! {
     a_step_wakes_a_broadcaster_that_waits_to_skip, 2, 1000;
     a_step_ends_a_wait_for_the_clock, 2, 200;
     o5_beside_a_step, 2, 100;
-    a_step_does_not_pass_a_join, 4, 1000;
+    a_step_does_not_pass_a_join, 4, 500;
     a_step_does_not_pass_a_mark, 2, 500;
     a_step_keeps_the_order_of_an_outbox, 2, 1000;
+    the_step_of_an_outbox_wakes_its_target_each_time, 2, 100;
+    another_holder_wakes_the_members_that_are_left, 2, 20;
 }
 
 /// A group whose members have had the broadcast 1. So the broadcaster requests no pass for the next.
@@ -147,5 +154,46 @@ fn a_step_keeps_the_order_of_an_outbox() {
     out.send(targets[0], 4).unwrap();
     assert_eq!(first.try_recv(), Ok(message(4)));
     assert_eq!(receiving.join().unwrap().0, Ok(message(3)));
+    note_steps(&engine);
+}
+
+/// The writer's step leaves the wake-up flag set, and the receiver relies on it in its next park.
+fn the_step_of_an_outbox_wakes_its_target_each_time() {
+    let engine = engine(2, 2);
+    let (mut out, mut rx) = (engine.outbox(), engine.receiver::<u64>());
+    let target = out.add(&rx.address()).unwrap();
+    out.send(target, 1).unwrap();
+    rx.try_recv().unwrap();
+    expect_step(&engine);
+    let receiving = thread::spawn(move || ([rx.recv(), rx.recv()], rx));
+    out.send(target, 2).unwrap();
+    out.send(target, 3).unwrap();
+    assert_eq!(receiving.join().unwrap().0, [Ok(message(2)), Ok(message(3))]);
+    note_steps(&engine);
+}
+
+/// Counts wake-ups. Not by loom's atomics: the model reads the count after its join.
+#[derive(Default)]
+struct WakeCount(AtomicUsize);
+
+impl Wake for WakeCount {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, Relaxed);
+    }
+}
+
+/// A model wakes two members at a time. The fourth member can take the shard between the batches.
+fn another_holder_wakes_the_members_that_are_left() {
+    let (engine, _group, mut all, [mut polling, mut parked @ ..]) = scene::<4>();
+    let woken = Arc::<WakeCount>::default();
+    let waker = Waker::from(woken.clone());
+    let mut waits = parked.each_mut().map(|member| member.recv_async());
+    for wait in &mut waits {
+        assert!(Pin::new(wait).poll(&mut Context::from_waker(&waker)).is_pending());
+    }
+    let other = thread::spawn(move || (polling.try_recv(), polling));
+    all.send(2).unwrap();
+    let _kept = other.join().unwrap();
+    assert_eq!(woken.0.load(Relaxed), 3);
     note_steps(&engine);
 }

@@ -5,6 +5,7 @@ use mainspring::parts::{pass_each_shard, send_with_pass};
 
 use crate::harness::models;
 use crate::promises::engine;
+use crate::shards::used_channel;
 
 models! {
     a_parked_receiver_wakes_for_each_message, 3, 400;
@@ -15,6 +16,7 @@ models! {
     a_backlog_delays_no_other_target, 3, 600;
     a_receiver_of_events_wakes_for_the_clock, 2, 10;
     what_was_sent_before_is_found, 2, 20;
+    a_try_finds_what_the_passes_of_another_thread_hand_out, 3, 100;
 }
 
 /// Two messages; the receiver may park before each.
@@ -141,4 +143,17 @@ fn what_was_sent_before_is_found() {
     assert_eq!(rx.try_recv().map(|(_, value)| value), Ok(1));
     other.join().unwrap();
     drop(tx);
+}
+
+/// The receiver may never find the shard free. The first pass can have read the tail too early.
+fn a_try_finds_what_the_passes_of_another_thread_hand_out() {
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = used_channel(&engine);
+    let receiver = thread::spawn(move || {
+        tx.send(1).unwrap();
+        assert_eq!(rx.try_recv().unwrap().1, 1);
+        (tx, rx)
+    });
+    pass_each_shard(&engine);
+    let _ends = receiver.join().unwrap();
 }

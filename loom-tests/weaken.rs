@@ -99,6 +99,12 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("lane.attention.fence=AcqRel", "lane.attention.light=none", SUBSCRIBER_WAKES),
     ("lane.attention.fence=none", "lane.attention.light=none", SUBSCRIBER_WAKES),
     ("doorbell.ring=Relaxed", "lane.attention.light=none", "a_poll_finds_a_lane_that_has_rung"),
+    // The fence of a pass releases its runs, too. It does not release the shard's description, which is written later.
+    (
+        "pass.finished.publish=Relaxed",
+        "pass.fence=none",
+        "a_try_finds_what_the_passes_of_another_thread_hand_out",
+    ),
     // Loom has no step between a store and the fence that follows.
     ("pins.pending=Relaxed", "pins.take.heavy=none", "a_read_point_is_no_lower_than_what_was_read"),
 ];

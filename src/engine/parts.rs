@@ -6,13 +6,14 @@ pub use super::lane::{Ring, SourceCount};
 pub use super::wait::{CombiningGuard, CombiningLock, ReadySet};
 pub use crate::sync::{
     HAS_SWITCHES, at_each_site, barrier_form, burst_pauses, heavy_barriers, lane_reads, sites,
+    yields,
 };
 
-use super::board::settle_all;
+use super::board::{Claims, settle_all};
 use super::dispatcher::ActivityLimits;
 use super::handle::{Builder, Engine};
 use super::lane::{ListedReservation, Reservation};
-use super::wait::Node;
+use super::wait::{Node, Stack};
 use crate::sync::Arc;
 
 /// Makes lanes idle as soon as a pass finds no message in them.
@@ -32,6 +33,11 @@ pub fn pass_requests(engine: &Engine) -> u64 {
 pub fn short_ways(engine: &Engine) -> u64 {
     let [_, short_ways, _] = engine.shard.pass_counts();
     short_ways
+}
+
+/// Returns whether a shard has a reservation to hand out.
+pub fn has_reservation(engine: &Engine) -> bool {
+    engine.shard.shards().iter().any(|shard| shard.board().reservations.is_open())
 }
 
 /// Returns whether a sender passes a fence for each message.
@@ -177,14 +183,16 @@ impl BareReservation {
         self.1.numbers.claim(clock, self.1.end - self.1.start, is_wanted).map(u64::from)
     }
 
-    /// Settles them as the holder of a shard does. Returns their last numbers in the order of handing out.
+    /// Settles them as the holder of a shard does. Returns the last number of each run, in the order of handing out.
     pub fn settle(all: &[&Self], clock: &ClockCell) -> Vec<u64> {
         let listed = |&&Self(id, ref reservation): &&Self| {
             let reservation = reservation.clone();
             Node::new(ListedReservation { id, reservation, ..Default::default() })
         };
-        let mut taken = Vec::from_iter(all.iter().map(listed));
-        settle_all(&mut taken, clock, |_| 0);
-        taken.iter().filter_map(|node| node.value.last).collect()
+        let list = Stack::default();
+        all.iter().map(listed).for_each(|node| list.push(node));
+        let mut claims = Claims::new();
+        settle_all(&list.take(), &mut claims, clock, |_| 0);
+        claims.iter().map(|claim| claim.last).collect()
     }
 }

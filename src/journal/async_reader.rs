@@ -14,8 +14,6 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, SystemTime};
 
-use parking_lot::Mutex;
-
 use super::entry::{Entry, Record};
 use super::error::{Error, Result};
 use super::reader::Reader;
@@ -23,7 +21,7 @@ use super::shared::Shared;
 use super::threads::spawn;
 use crate::codec::error::panic_message;
 use crate::error::HandledError;
-use crate::sync::{Sleep, cooperative};
+use crate::sync::{Mutex, Sleep, cooperative};
 use crate::{Follower, Forwarder, Progress, Receiver, Seq};
 
 /// The entries that the thread reads ahead.

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, process};
 
-use parking_lot::Mutex;
-
 use super::entry::Schema;
 use super::error::{Error, Result};
 use super::files::{Folder, MessageType, Recovered};
@@ -18,6 +16,7 @@ use super::time::TimeSource;
 use super::writer::{Input, Settings, Writer};
 use crate::codec::compact::needs_names;
 use crate::codec::named::Codec;
+use crate::sync::Mutex;
 use crate::{Address, Engine, Merge, Receiver, Seq};
 
 const SEGMENT_BYTES: u32 = 64 << 20;

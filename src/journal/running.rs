@@ -3,12 +3,10 @@
 use std::sync::Arc;
 use std::thread::Thread;
 
-use parking_lot::Mutex;
-
 use super::error::{Error, Result};
 use super::files::{Folder, Id, Lock};
 use super::shared::{Request, Shared};
-use crate::sync::block_on;
+use crate::sync::{Mutex, block_on};
 use crate::{Address, Sender, Seq};
 
 pub(super) struct Running {

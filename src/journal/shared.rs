@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant, SystemTime};
 
-use parking_lot::Mutex;
 use smallvec::SmallVec;
 
 use super::error::{Error, Result};
@@ -21,7 +20,7 @@ use super::files::Head;
 use super::stats::Stats;
 use super::time::TimeSource;
 use crate::engine::{LostRanges, now};
-use crate::sync::{ThreadBudget, drop_catching, unique_id};
+use crate::sync::{Mutex, ThreadBudget, drop_catching, unique_id};
 use crate::{Sender, Seq};
 
 /// A reader with a deadline reads the clock again after this time, since the clock can jump.

@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
 
-use parking_lot::Mutex;
-
 use super::state::DataBytes;
+use crate::sync::Mutex;
 
 #[derive(Default)]
 pub(super) struct Arrivals {

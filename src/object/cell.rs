@@ -7,8 +7,6 @@ use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 
-use parking_lot::Mutex;
-
 use super::descriptor::ObjectDescriptor;
 use super::error::{SinkError, SinkReason};
 use super::lease::Lease;
@@ -17,7 +15,7 @@ use super::state::{
 };
 use super::time::{Instant, Uptime};
 use crate::engine::{Notify, SlotInner, VersionListGuard};
-use crate::sync::WakeUps;
+use crate::sync::{Mutex, WakeUps};
 use crate::{Engine, Seq, Snapshot};
 
 pub(super) struct Cell {

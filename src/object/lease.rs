@@ -3,12 +3,11 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::{Poll, Waker};
 
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::state::{DataVersion, ObjectState};
 use crate::Seq;
-use crate::sync::WakeUps;
+use crate::sync::{Mutex, WakeUps};
 
 /// The place of an object, a contract or a node in the table. Places are used again.
 pub(super) type Key = u32;

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::hash::Hasher;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use crate::sync::Mutex;
 
 /// The settings of a quorum. All nodes of a cluster have the same ones.
 #[derive(Clone, Debug)]

@@ -8,7 +8,6 @@ use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::arrival::{Arrivals, Receipt};
@@ -18,7 +17,7 @@ use super::table::Table;
 use super::time::{self, Instant, Uptime};
 use crate::Engine;
 use crate::base::log;
-use crate::sync::TimerThread;
+use crate::sync::{Mutex, TimerThread};
 
 /// No exchange takes a longer state.
 pub(super) const STATE_MAX_MAX: usize = 1 << 30;

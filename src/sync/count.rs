@@ -87,3 +87,16 @@ pub(crate) fn count_burst_pause() {
 pub fn burst_pauses() -> u64 {
     BURST_PAUSES.get()
 }
+
+thread_local!(static YIELDS: Cell<u64> = const { Cell::new(0) });
+
+/// Counts that the calling thread yields its core.
+#[cfg_attr(loom, expect(dead_code, reason = "a model has no cores"))]
+pub(super) fn count_yield() {
+    YIELDS.set(YIELDS.get() + 1);
+}
+
+/// Returns how often the engine has had the calling thread yield its core.
+pub fn yields() -> u64 {
+    YIELDS.get()
+}

@@ -34,10 +34,7 @@ pub(crate) fn thread_id() -> usize {
     0
 }
 
-/// Every thread of a model can run at any time without it.
-pub(crate) fn give_way() {}
-
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct UnsafeCell<T>(loom::cell::UnsafeCell<T>);
 
 impl<T> UnsafeCell<T> {
@@ -112,7 +109,7 @@ pub(crate) fn lock_spinning<T>(mutex: &Mutex<T>) -> Guard<'_, T> {
     mutex.lock()
 }
 
-pub(crate) fn lock_yielding<T>(mutex: &Mutex<T>) -> Guard<'_, T> {
+pub(crate) fn lock_without_parking<T>(mutex: &Mutex<T>) -> Guard<'_, T> {
     mutex.lock()
 }
 

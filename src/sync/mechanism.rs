@@ -24,7 +24,7 @@ pub(crate) enum Mechanism {
     Prefetch,
     /// A task that waits for single messages parks by a short cut.
     DirectWake,
-    /// A receiver's thread polls a while longer before it parks.
+    /// A waiting thread polls a while longer before it parks.
     Lingering,
     /// An outbox gets one run for each target of 64 messages.
     OutboxWindow,

@@ -42,6 +42,10 @@ pub(crate) const CALLS: &[Named] = &[
         of_sender(filled(ends.tx), |tx| poll_once(tx.reserve_async()))
     }),
     ("send_stamped", |ends| of_sender(ends.tx, |tx| tx.send_stamped(OWN))),
+    ("send_stamped ahead of the receiver", |mut ends| {
+        (1..CAPACITY).for_each(|_| _ = ends.tx.send_stamped(OWN).unwrap());
+        of_sender(ends.tx, |tx| tx.send_stamped(OWN))
+    }),
     ("send_stamped with timestamps", |ends| of_sender(ends.tx, |tx| tx.send_stamped(OWN))),
     ("the first send_stamped of a clone", |ends| of_clone(ends.tx, |tx| tx.send_stamped(OWN))),
     ("send_stamped_async", |ends| of_sender(ends.tx, |tx| poll_once(tx.send_stamped_async(OWN)))),

@@ -21,10 +21,11 @@
 //! that has assigned the number takes the parker under the same lock. The second of them sees what the first has done,
 //! so neither needs a barrier. A mark has room for two waiters: [`TICKET_WAITER`] and [`ANSWER_WAITER`].
 
+use super::Notify;
 use crate::engine::clock::{ClockCell, Seq, SeqCell, SeqState, Withdrawal};
 use crate::engine::error::WaitError;
 use crate::engine::lane::{LaneState, PendingNotice, TargetLog};
-use crate::engine::wait::{Node, Notify, Parker};
+use crate::engine::wait::{Node, Parker};
 use crate::sync::atomic::{AtomicU64, AtomicUsize};
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 
@@ -239,7 +240,7 @@ impl Mark {
         let changed: &[_] =
             if let Attachment::States(changed) = &self.attachment { changed } else { &[] };
         waiters.into_iter().flatten().for_each(|parker| parker.wake());
-        changed.iter().for_each(|notify| notify.wake());
+        changed.iter().for_each(|notify| notify.wake_all());
     }
 
     pub(crate) fn has_callback(&self) -> bool {

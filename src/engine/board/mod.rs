@@ -24,6 +24,7 @@
 //! | [`mark`] | an event without a receiver |
 //! | [`mark_queue`] | marks that wait for a pass |
 //! | [`callbacks`] | callbacks of marks, which run in the order of their numbers |
+//! | [`notify`] | the waiters for the next state of a slot |
 //! | [`read_points`] | sequence numbers for which slots keep old versions |
 //! | [`report`] | what receivers report for statistics |
 
@@ -32,6 +33,7 @@ mod clock_watch;
 mod floor;
 mod mark;
 mod mark_queue;
+mod notify;
 mod posts;
 mod read_points;
 mod report;
@@ -42,14 +44,17 @@ mod topology;
 pub use floor::Floor;
 pub(crate) use mark::{ANSWER_WAITER, Callback, Mark, MarkKind, Origin, TICKET_WAITER};
 pub(crate) use mark_queue::{Chain, DONE_LINK, QUEUE_LINK};
+pub(crate) use notify::{Listening, Notify};
 pub(crate) use posts::Post;
 pub use read_points::{ReadPoints, ReadPointsView};
 pub(crate) use read_points::{VersionStore, weak_store};
 pub(crate) use report::{Alive, AnyReceiver, LaneReport, Registry};
 pub use report::{HeldUp, LaneStats, ReceiverStats};
-pub(crate) use reservations::{Epoch, settle_all};
+pub(crate) use reservations::{Claim, Claims, Epoch, settle_all};
 pub use seq_times::SeqTimes;
-pub(crate) use topology::{Change, Join, Leave, Membership, Sent, Topology, TopologyGuard};
+pub(crate) use topology::{
+    Change, Join, Leave, Membership, NewWriter, Readers, Sent, Topology, TopologyGuard,
+};
 
 use std::num::NonZeroU64;
 
@@ -58,7 +63,7 @@ use crossbeam_utils::CachePadded;
 use crate::engine::clock::{ClockCell, ClockRecord, Seq, Withdrawal};
 use crate::engine::lane::ClosingFlag;
 use crate::engine::wait::{CombiningGuard, CombiningLock, ReadySet, SeqWaiters, Stack};
-use crate::sync::atomic::AtomicBool;
+use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, Count, Ordering::Relaxed, prefetch};
 use callbacks::CallbackQueue;
 use clock_watch::ClockWatch;
@@ -78,13 +83,16 @@ pub(crate) struct Board {
     pub(crate) reservations: Reservations,
     pub(crate) marks: PendingMarks,
     pub(crate) passes: Count,
+    /// How many of the passes have ended.
+    finished_passes: AtomicU64,
     pub(crate) topology: Topology,
     pub(crate) posts: Stack<Post>,
     pub(crate) ready: ReadySet,
     /// Requests for a pass.
     pub(crate) requests: Count,
+    /// About how many messages of senders the receivers have got in bursts: see `sync/patience/mod.rs`.
+    pub(crate) burst_messages: Count,
     pub(crate) description: Description,
-    serves_spinning: AtomicBool,
     /// None without timestamps.
     pub(crate) times: Option<Box<SeqTimes>>,
 }
@@ -165,8 +173,9 @@ impl Board {
             passes: Count::default(),
             fast_path_runs: Count::default(),
             requests: Count::default(),
+            burst_messages: Count::default(),
             description: Description::default(),
-            serves_spinning: AtomicBool::new(false),
+            finished_passes: AtomicU64::new(0),
         }
     }
 
@@ -175,14 +184,17 @@ impl Board {
         [&self.passes, &self.fast_path_runs, &self.requests]
     }
 
-    /// Whether a thread that must make no system call may run the passes of this shard.
-    pub(crate) fn serves_spinning(&self) -> bool {
-        // Relaxed: it only chooses between ways to wait.
-        self.serves_spinning.load(Relaxed)
+    /// Notes that the holder of the shard has finished its pass.
+    #[inline]
+    pub(crate) fn finish_pass(&self) {
+        // Release: pairs with `finished_passes`.
+        self.finished_passes.store(self.passes.get(), ord!("pass.finished.publish", Release));
     }
 
-    pub(crate) fn set_serves_spinning(&self) {
-        set_once(&self.serves_spinning);
+    /// Returns how many passes have ended.
+    pub(crate) fn finished_passes(&self) -> u64 {
+        // Acquire: pairs with `finish_pass`. The caller finds the runs of these passes, and their description.
+        self.finished_passes.load(ord!("pass.finished.read", Acquire))
     }
 
     /// Has the processor fetch what the fast path needs.

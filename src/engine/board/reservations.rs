@@ -27,13 +27,16 @@
 //!
 //! **No limit stays without a reason.** A claimer lowers `above` only if no holder has come since it read the epoch.
 //!
+//! **A sender that is ahead lists one reservation for many messages.** It has further cells, and the sender claims one
+//! for each next message. That writes nothing of the shard. The holder cancels the first unused cell, which ends it.
+//!
 //! A reservation that gets numbers has at least one message of a lane, so the capacities of the lanes bound the list.
 
 use smallvec::SmallVec;
 
 use crate::engine::clock::{ClockCell, SeqState};
 use crate::engine::lane::{ListedReservation, Reservation, ReservationNode, ShownNode, SpareOwner};
-use crate::engine::wait::{Node, Stack};
+use crate::engine::wait::{Node, Stack, Taken};
 use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, CLOCK_SEATS, Ordering::Relaxed, SPARE_RESERVATIONS};
 
@@ -115,68 +118,91 @@ impl Reservations {
         !self.list.is_empty()
     }
 
-    /// Moves all reservations to `taken`. The caller has set the floor to the [`cap`](Self::cap). `nth` counts its
-    /// calls.
-    pub(crate) fn take(&self, nth: u32, taken: &mut Vec<ReservationNode>) {
-        let mut list = self.list.take();
-        taken.extend(std::iter::from_fn(|| list.next_node()));
+    /// Takes all reservations. The caller has set the floor to the [`cap`](Self::cap). `nth` counts its calls.
+    pub(crate) fn take(&self, nth: u32) -> Taken<ListedReservation> {
+        let taken = self.list.take();
         // Release: pairs with `load`.
         self.above.swap(FIRST_EPOCH + u64::from(nth), ord!("reserved.take", Release));
+        taken
     }
 }
 
-/// Decides for good which reservations have numbers, and sorts them by these. Those without come first.
+/// Adjacent numbers that were reserved for the messages of one source, from the position `start` on and before `end`.
+#[derive(Clone, Copy)]
+pub(crate) struct Claim {
+    pub(crate) id: usize,
+    pub(crate) start: u64,
+    pub(crate) end: u64,
+    pub(crate) last: u64,
+    /// The time of the claim, or 0 without timestamps.
+    pub(crate) at: u64,
+}
+
+pub(crate) type Claims = SmallVec<[Claim; 8]>;
+
+impl Claim {
+    pub(crate) fn first(&self) -> u64 {
+        self.last + 1 - (self.end - self.start)
+    }
+
+    /// Takes in a claim whose numbers directly follow, so that both become one run. False if they do not.
+    fn extend(&mut self, next: &Self) -> bool {
+        let follows = (next.id, next.at, next.first()) == (self.id, self.at, self.last + 1);
+        if follows {
+            (self.end, self.last) = (next.end, next.last);
+        }
+        follows
+    }
+}
+
+/// Decides for good which cells of the reservations have numbers. Adds their claims to `won`, the lowest first.
 ///
 /// `assigned` returns how many messages of a source were handed out.
+#[inline]
 pub(crate) fn settle_all(
-    taken: &mut [ReservationNode],
+    taken: &Taken<ListedReservation>,
+    won: &mut Claims,
     clock: &ClockCell,
     assigned: impl Fn(usize) -> u64,
 ) {
-    let mut is_any_open = false;
-    for listed in taken.iter_mut().map(|node| &mut node.value) {
-        listed.reservation.numbers.cancel();
-        if look_up(listed, clock) {
-            is_any_open = true;
+    // Each undecided claim has a seat of the clock.
+    let mut open = SmallVec::<[_; CLOCK_SEATS]>::new();
+    for listed in taken.values() {
+        let Reservation { mut start, mut end, at, ref numbers, ref further } = *listed.reservation;
+        for cell in std::iter::once(numbers).chain(further) {
+            let claim = |last| Claim { id: listed.source_id(), start, end, last, at };
+            cell.cancel();
+            match cell.get(clock) {
+                SeqState::Assigned(last) => {
+                    let claim = claim(last.get());
+                    if !won.last_mut().is_some_and(|before| before.extend(&claim)) {
+                        won.push(claim);
+                    }
+                }
+                SeqState::Pending => open.push((cell, claim(0))),
+                SeqState::Withdrawn(_) => break,
+            }
+            (start, end) = (end, end + 1);
         }
     }
 
-    let mut next = 0;
-    let find_len = || {
-        next = find_open_and_next(taken, clock, &assigned)?;
-        let reservation = &taken[next].value.reservation;
-        Some(reservation.end - reservation.start)
-    };
-    if is_any_open && let Some(last) = clock.take_over(find_len) {
-        taken[next].value.last = Some(last);
+    if !open.is_empty() {
+        let mut next = None;
+        let last = clock.take_over(|| {
+            open.retain(|(cell, claim)| {
+                let state = cell.get(clock);
+                won.extend(state.seq().map(|last| Claim { last: last.get(), ..*claim }));
+                state == SeqState::Pending
+            });
+            let numbered = |id| {
+                won.iter().filter(|it| it.id == id).map(|it| it.end).fold(assigned(id), u64::max)
+            };
+            next = open.iter().map(|(_, claim)| *claim).find(|it| it.start == numbered(it.id));
+            next.map(|claim| claim.end - claim.start)
+        });
+        won.extend(next.zip(last).map(|(claim, last)| Claim { last, ..claim }));
     }
-    taken.sort_unstable_by_key(|node| node.value.last);
-}
-
-/// Notes the last number of a reservation, if it has one. True while its claim is undecided.
-fn look_up(listed: &mut ListedReservation, clock: &ClockCell) -> bool {
-    listed.last.is_none() && {
-        let state = listed.reservation.numbers.get(clock);
-        listed.last = state.seq().map(u64::from);
-        state == SeqState::Pending
-    }
-}
-
-/// Looks all reservations up. Returns the index of one that is undecided, and is the next of its lane.
-fn find_open_and_next(
-    taken: &mut [ReservationNode],
-    clock: &ClockCell,
-    assigned: impl Fn(usize) -> u64,
-) -> Option<usize> {
-    // Each has a seat of the clock.
-    let open: SmallVec<[usize; CLOCK_SEATS]> =
-        (0..taken.len()).filter(|&at| look_up(&mut taken[at].value, clock)).collect();
-    open.into_iter().find(|&at| {
-        let (id, start) = (taken[at].value.source_id(), taken[at].value.reservation.start);
-        let won = taken.iter().map(|node| &node.value).filter(|it| it.last.is_some());
-        let ends = won.filter(|it| it.source_id() == id).map(|it| it.reservation.end);
-        start == ends.fold(assigned(id), u64::max)
-    })
+    won.sort_unstable_by_key(|claim| claim.last);
 }
 
 impl Description {
@@ -252,8 +278,8 @@ impl Spares {
     }
 
     /// Returns the memory of reservations to their claimers: a few, and all of those that must not allocate.
-    pub(crate) fn give_back(&self, nodes: impl Iterator<Item = ReservationNode>) {
-        for (nth, mut node) in nodes.enumerate() {
+    pub(crate) fn give_back(&self, mut taken: Taken<ListedReservation>) {
+        for (nth, mut node) in std::iter::from_fn(|| taken.next_node()).enumerate() {
             match (node.value.owner, node.value.lane.take()) {
                 (SpareOwner::PreparedWriter, Some(lane)) => lane.return_spare(node),
                 _ if nth >= SPARE_RESERVATIONS => {}

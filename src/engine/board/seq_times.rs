@@ -16,7 +16,7 @@
 //! published by the length. While the writer moves samples, the state says so, and a reader tries again: a seqlock.
 
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{Ordering::Relaxed, TIME_SAMPLES, back_off};
+use crate::sync::{Backoff, Ordering::Relaxed, TIME_SAMPLES};
 
 /// In `state`: how many samples there are, or all of these bits while they move. The other bits count the moves.
 const LEN: u64 = u16::MAX as u64;
@@ -135,7 +135,7 @@ impl SeqTimes {
     /// When this sequence number was assigned, or somewhat earlier. None if that is not known. Waits while the writer
     /// moves samples.
     pub fn assigned_at(&self, seq: u64) -> Option<u64> {
-        let mut attempt = 0_u32;
+        let mut backoff = Backoff::default();
         loop {
             // Acquire: pairs with `publish`.
             let state = self.state.load(ord!("times.read", Acquire));
@@ -152,8 +152,7 @@ impl SeqTimes {
                     return at;
                 }
             }
-            back_off(attempt);
-            attempt = attempt.saturating_add(1);
+            backoff.wait();
         }
     }
 }

@@ -17,48 +17,50 @@ use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
 pub(crate) enum Change {
     /// A receiver joins the engine, and maybe a group.
     AddReceiver { inbox: Arc<Inbox>, join: Join },
-    /// A sender without a bell joins. `key` is the lane's key at the receiver.
-    AddLane { lane: Arc<LaneState>, inbox: Arc<Inbox>, key: u32 },
-    /// A sender was cloned after its receiver had closed. It sends nothing, but a gate can wait for its end.
-    AddClosedLane { lane: Arc<LaneState> },
-    /// A broadcaster joins, with its members. If it was made from a sender, its messages come after the sender's lane
-    /// `after`, which has ended.
-    AddBroadcaster { lane: Arc<LaneState>, after: Option<Arc<LaneState>>, members: Vec<Membership> },
+    /// A source joins, or an outbox adds a target.
+    AddWriter { writer: NewWriter, readers: Readers },
     /// A receiver joins a group.
     AddMembers { join: Join },
     /// A member leaves a group, or is removed. Boxed, since each shard keeps the memory for a few changes.
     RemoveMembers { leave: Box<Leave> },
-    /// A forwarder joins.
-    AddForwarder { explicit_seqs: Arc<ExplicitSeqs>, inbox: Arc<Inbox>, key: u32 },
-    /// A forwarder to a group joins, with its members.
-    AddGroupForwarder { explicit_seqs: Arc<ExplicitSeqs>, members: Vec<Membership> },
-    /// An outbox joins.
-    AddOutbox { log: Arc<TargetLog> },
-    /// An outbox adds a target, whose id in the outbox's log is `target`.
-    AddTarget {
-        log: Arc<TargetLog>,
-        target: u16,
-        lane: Arc<LaneState>,
-        inbox: Arc<Inbox>,
-        key: u32,
-    },
-    /// An outbox adds a group as a target, with its members.
-    AddGroupTarget {
-        log: Arc<TargetLog>,
-        target: u16,
-        lane: Arc<LaneState>,
-        members: Vec<Membership>,
-    },
-    /// A broadcaster, or a sender without a bell, has ended. Its tail has this too, but passes poll no idle lane.
-    EndLane { lane: Arc<LaneState> },
-    /// An outbox has ended, as the tail of its log says.
-    EndOutbox { log: Arc<TargetLog> },
+    /// A source without a bell has ended. Its tail has this too, but passes poll no idle source.
+    EndSource { source: Origin },
     /// An outbox has removed a target, as the tail of that lane says.
     RemoveTarget { log: Arc<TargetLog>, target: u16 },
     /// The owner of a group ends this lane of an outbox: its member has left, or the group is closed.
     RetireTarget { log: Arc<TargetLog>, lane: Arc<LaneState> },
     /// A receiver has left.
     RemoveReceiver { inbox: Arc<Inbox> },
+}
+
+/// What writes a lane that joins.
+pub(crate) enum NewWriter {
+    /// A sender without a bell, or a broadcaster. If that was made from a sender, its messages come after those of the
+    /// sender's lane `after`, which has ended.
+    Lane {
+        lane: Arc<LaneState>,
+        after: Option<Arc<LaneState>>,
+    },
+    Forwarder(Arc<ExplicitSeqs>),
+    Outbox(Arc<TargetLog>),
+    /// An outbox that has joined before. Its log names the lane by `index`.
+    Target {
+        log: Arc<TargetLog>,
+        index: u16,
+        lane: Arc<LaneState>,
+    },
+}
+
+/// What reads a lane that joins.
+pub(crate) enum Readers {
+    /// Of the log of an outbox; and of a sender whose receiver had closed, for whose end a gate can still wait.
+    None,
+    /// `key` is the lane's key at the receiver.
+    One {
+        inbox: Arc<Inbox>,
+        key: u32,
+    },
+    Group(Vec<Membership>),
 }
 
 /// How a receiver joins a group.
@@ -149,9 +151,7 @@ impl TopologyGuard<'_> {
             drop(self);
             return 0;
         }
-        if let Change::AddForwarder { explicit_seqs, .. }
-        | Change::AddGroupForwarder { explicit_seqs, .. } = &change
-        {
+        if let Change::AddWriter { writer: NewWriter::Forwarder(explicit_seqs), .. } = &change {
             // Relaxed: under the list's lock. No pass promises more before it has applied this change.
             explicit_seqs.state().advance_to(topology.promised.load(Relaxed));
         }

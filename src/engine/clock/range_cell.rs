@@ -16,8 +16,8 @@
 
 use super::seq_cell::{SeqCell, SeqState, Withdrawal};
 use super::{CLOSED, COUNT, ClockCell, Seq, tag};
-use crate::sync::Ordering::Relaxed;
 use crate::sync::atomic::AtomicBool;
+use crate::sync::{Ordering::Relaxed, READS_BEFORE_LOCKING};
 
 /// See the module's documentation.
 #[derive(Debug, Default)]
@@ -31,6 +31,7 @@ impl RangeCell {
     ///
     /// None if the cell was cancelled, if the engine is closed, or if `is_wanted` is false. Each attempt asks that
     /// after it has loaded the clock's word.
+    #[inline(always)]
     pub fn claim(&self, clock: &ClockCell, len: u64, is_wanted: impl Fn() -> bool) -> Option<Seq> {
         // Relaxed: the load of the word before it acquires each claim that has followed the cancellation.
         let is_wanted = || !self.is_cancelled.load(Relaxed) && is_wanted();
@@ -38,14 +39,18 @@ impl RangeCell {
     }
 
     /// Makes the claim fail, unless it happens before the caller's next claim.
+    #[inline]
     pub fn cancel(&self) {
-        if !self.last.withdraw(Withdrawal::Refused) {
+        // Most cells have their numbers. A failing exchange would take the cache line from the claimer.
+        let is_decided = READS_BEFORE_LOCKING && self.last.get_final() != SeqState::Pending;
+        if !is_decided && !self.last.withdraw(Withdrawal::Refused) {
             // Relaxed: that claim releases it.
             self.is_cancelled.store(true, Relaxed);
         }
     }
 
     /// Returns the last number of the range, or why there is none. Wait-free.
+    #[inline]
     pub fn get(&self, clock: &ClockCell) -> SeqState {
         self.last.get(clock)
     }

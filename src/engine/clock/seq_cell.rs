@@ -28,7 +28,7 @@
 
 use super::{CLOSED, COUNT, ClockCell, Seq, TAG_SHIFT, tag};
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{CLOCK_SEATS, Ordering::Relaxed, back_off};
+use crate::sync::{Backoff, CLOCK_SEATS, Ordering::Relaxed};
 
 /// In a seat: no claimer has it.
 pub(super) const FREE: u64 = 0;
@@ -115,7 +115,7 @@ impl SeqCell {
         }
     }
 
-    /// Returns the state of a cell for which [`get`](Self::get) has returned a number before, or that is withdrawn.
+    /// Returns the state as the cell has it, without looking up a claim that is under way.
     #[inline]
     pub(crate) fn get_final(&self) -> SeqState {
         SeqState::of(self.load())
@@ -150,6 +150,7 @@ impl SeqCell {
     }
 
     /// Takes a seat, and names it in the cell. None if the cell was withdrawn.
+    #[inline(always)]
     pub(super) fn begin_claim(&self, clock: &ClockCell) -> Option<Seat> {
         let seat = clock.take_seat();
         // Release: pairs with `load`. Relaxed on failure: a withdrawal publishes nothing.
@@ -200,13 +201,12 @@ impl ClockCell {
     /// Takes a seat that the tag does not name. Waits while there is none.
     #[inline(always)]
     pub(crate) fn take_seat(&self) -> Seat {
-        let mut attempt = 0_u32;
+        let mut backoff = Backoff::default();
         loop {
             if let Some(seat) = (0..CLOCK_SEATS).find_map(|index| self.try_take_seat(index)) {
                 return seat;
             }
-            back_off(attempt);
-            attempt = attempt.saturating_add(1);
+            backoff.wait();
         }
     }
 

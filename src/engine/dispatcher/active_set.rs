@@ -55,6 +55,7 @@ impl Default for ActivityLimits {
 }
 
 /// The sources that each pass polls.
+#[derive(Default)]
 pub(super) struct ActiveSet {
     limits: ActivityLimits,
     /// The active sources and the candidates.
@@ -73,15 +74,7 @@ pub(super) struct ActiveSet {
 
 impl ActiveSet {
     pub(super) fn new(limits: ActivityLimits) -> Self {
-        Self {
-            limits,
-            list: Vec::new(),
-            rotation: 0,
-            is_stale: false,
-            candidates: 0,
-            first_candidate_pass: 0,
-            ready: Vec::new(),
-        }
+        Self { limits, ..Self::default() }
     }
 
     /// Whether the source with this id may ever become idle.

@@ -4,32 +4,32 @@
 //! outbox (`outbox.rs`). Sources take turns until everything that the pass has collected has numbers. No turn waits for
 //! a receiver, since an inbox takes any number of runs.
 
-use super::Dispatcher;
 use super::broadcast;
 use super::destinations::Destinations;
 use super::outbox::OutboxTurn;
 use super::sequencer::Sequencer;
 use super::source::{Route, SourceKind, TURN_MAX};
 use super::sources::Sources;
-use super::wake_ups::WakeUps;
-use crate::engine::board::settle_all;
-use crate::engine::lane::{NewLane, Run};
-use crate::sync::{SPARE_RESERVATIONS, shrink_list};
+use super::wake_ups::DoneMarks;
+use super::{Dispatcher, OwnRun};
+use crate::engine::board::{Claim, Claims, settle_all};
+use crate::engine::lane::{Inbox, LaneState, NewLane, Run};
+use crate::sync::shrink_list;
 
 /// The parts of the dispatcher that a turn needs.
 pub(super) struct Turns<'a> {
     sequencer: &'a mut Sequencer,
     sources: &'a mut Sources,
     destinations: &'a mut Destinations,
-    wake_ups: &'a mut WakeUps,
+    done_marks: &'a mut DoneMarks,
     window: &'a mut Vec<u16>,
 }
 
 impl Dispatcher {
     #[inline(always)]
     pub(super) fn turns(&mut self) -> Turns<'_> {
-        let Self { sequencer, sources, destinations, wake_ups, outbox_window: window, .. } = self;
-        Turns { sequencer, sources, destinations, wake_ups, window }
+        let Self { sequencer, sources, destinations, done_marks, outbox_window: window, .. } = self;
+        Turns { sequencer, sources, destinations, done_marks, window }
     }
 
     /// Lets the sources in `work` take turns until each of them is done.
@@ -54,38 +54,56 @@ impl Dispatcher {
         // Each claim that can still happen was listed before the shard was locked, and its lane's join before that.
         self.apply_posts();
         if self.board.reservations.is_open() {
-            self.run_reserved_turns();
+            self.run_reserved_turns(None);
+            self.has_lifted_floor = true;
         }
     }
 
-    #[cold]
-    fn run_reserved_turns(&mut self) {
-        let Self { global, sequencer, sources, destinations, wake_ups, served, reserved, .. } =
-            self;
-        let window = &mut self.outbox_window;
-        sequencer.take_reservations(reserved);
-        settle_all(reserved, &global.clock, |id| sources[id].state().assigned_relaxed());
+    /// Hands out what was reserved. If that is one run with all new messages of the lane `own`, returns it instead: the
+    /// caller is the lane's receiver, and has read its inbox.
+    pub(super) fn run_reserved_turns(
+        &mut self,
+        own: Option<(&LaneState, &Inbox)>,
+    ) -> Option<OwnRun> {
+        let taken = self.sequencer.take_reservations();
+        let mut claims = Claims::from_vec(std::mem::take(&mut self.claims));
+        settle_all(&taken, &mut claims, &self.global.clock, |id| {
+            self.sources[id].state().assigned_relaxed()
+        });
 
-        for adjacent in reserved.chunk_by(|one, next| next.value.continues(&one.value)) {
-            let (first, last) = (&adjacent[0].value, &adjacent[adjacent.len() - 1].value);
-            sequencer.use_reservation(first, |sequencer| {
-                let id = first.source_id();
-                Turns { sequencer, sources, destinations, wake_ups, window }
-                    .assign_up_to(id, last.reservation.end);
-                // Each source once, if the list must not grow.
-                if served.last() != Some(&id) && !(sources.serves_spinning && served.contains(&id))
-                {
-                    served.push(id);
-                }
-            });
+        let mut own_run = None;
+        if let (Some((lane, inbox)), &[only]) = (own, &claims[..])
+            && lane.id() == Some(only.id as u32)
+            && lane.published() == (only.end, false)
+        {
+            lane.set_assigned(only.end, only.last);
+            inbox.set_last_seq(only.last);
+            self.sequencer.set_last(only.last);
+            own_run = Some(OwnRun { len: only.end - only.start, first_seq: only.first() });
+            claims.pop();
+        }
+        for claim @ &Claim { id, end, .. } in &claims {
+            self.sequencer.begin_reserved(claim);
+            self.turns().assign_up_to(id, end);
+            self.sequencer.end_reserved(claim);
+            // Each source once, if the list must not grow.
+            let served = &mut self.served;
+            if served.last() != Some(&id) && !(self.sources.serves_spinning && served.contains(&id))
+            {
+                served.push(id);
+            }
         }
         self.board.floor.end_claims();
-        self.has_lifted_floor = true;
 
-        global.spare_reservations.give_back(reserved.drain(..));
-        if !sources.serves_spinning {
-            shrink_list(reserved, SPARE_RESERVATIONS);
+        self.global.spare_reservations.give_back(taken);
+        if claims.spilled() {
+            claims.clear();
+            self.claims = claims.into_vec();
+            if !self.serves_spinning() {
+                shrink_list(&mut self.claims, 0);
+            }
         }
+        own_run
     }
 
     /// Whether everything that has to come before the messages of a source has happened. Otherwise they are left to
@@ -111,12 +129,12 @@ impl Turns<'_> {
     /// Runs the turn of a source. True if the source has more for this pass.
     #[inline(always)]
     fn run(&mut self, id: usize) -> bool {
-        let Self { sequencer, sources, destinations, wake_ups, window } = self;
+        let Self { sequencer, sources, destinations, done_marks, window } = self;
         match sources[id].kind {
             SourceKind::Lane { .. } => run_lane_turn(id, sequencer, sources, destinations),
             SourceKind::Broadcast(_) => broadcast::run_turn(id, sequencer, sources, destinations),
             SourceKind::Outbox(_) => {
-                OutboxTurn { id, sequencer, sources, destinations, wake_ups, window }.run()
+                OutboxTurn { id, sequencer, sources, destinations, done_marks, window }.run()
             }
             SourceKind::Forwarder(_) => unreachable!("a follower merges"),
         }

@@ -230,6 +230,7 @@ impl Destinations {
     }
 
     /// Takes the next receiver to wake that is parked.
+    #[inline]
     pub(super) fn next_parked_receiver(&mut self) -> Option<Arc<Parker>> {
         while let Some(id) = self.receivers_to_wake.pop() {
             if let Some(parker) = self.slab.get_mut(id).and_then(Destination::take_to_wake) {
@@ -237,26 +238,6 @@ impl Destinations {
             }
         }
         None
-    }
-
-    /// Forgets the receivers to wake that are not parked. True if one is left for the next pass.
-    #[inline]
-    pub(super) fn keep_parked(&mut self) -> bool {
-        while let Some(&id) = self.receivers_to_wake.last() {
-            if let Some(destination) = self.slab.get_mut(id) {
-                if destination.inbox().parker().has_waiter() {
-                    return true;
-                }
-                destination.is_to_wake = false;
-            }
-            self.receivers_to_wake.pop();
-        }
-        false
-    }
-
-    /// Whether there may be receivers left to wake.
-    pub(super) fn has_receivers_to_wake(&self) -> bool {
-        !self.receivers_to_wake.is_empty()
     }
 }
 

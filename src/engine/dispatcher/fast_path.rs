@@ -10,9 +10,11 @@
 //! (`driver/lock.rs`). With thousands of channels, each of these lines is a cache miss.
 //!
 //! **A broadcaster's or an outbox's** runs can be for other receivers, too. So the step writes them to the inboxes, as
-//! the source's turn in a pass does. It requests a pass if it finds a thread or a task to wake.
+//! the source's turn in a pass does. It wakes the threads and tasks that are parked for them.
 //!
-//! Everything else is left to a pass: other lanes, marks, reservations, changes of the topology, ends, and busy
+//! **Reserved numbers** come before all others of the shard. A sender's step that finds some hands those out instead.
+//!
+//! Everything else is left to a pass: other lanes, marks, changes of the topology, ends, and busy
 //! lanes with the flag `NEEDS_PASS`. A receiver with lanes that do not ring runs a full pass now and then
 //! (`receive/reader/look.rs`), so none of these waits for long.
 
@@ -40,7 +42,8 @@ impl OwnRun {
 
 /// Assigns sequence numbers to the new messages of a lane. None if there are none, or they need a pass.
 ///
-/// The caller holds the board's lock, and the inbox has no run. Everything up to the result of `floor` is handed out.
+/// The caller holds the board's lock, no numbers are reserved, and the inbox has no run. Everything up to the result of
+/// `floor` is handed out.
 ///
 /// Nothing here may panic: a caller without the dispatcher could not end the engine, and would leave the shard locked.
 #[inline(always)]
@@ -57,7 +60,6 @@ pub(crate) fn assign_own_run(
         || tail <= assigned
         || lane.refuses_fast_path(tail - assigned)
         || board.marks.has_pending()
-        || board.reservations.is_open()
     {
         return None;
     }
@@ -93,7 +95,8 @@ impl Dispatcher {
     }
 
     /// Runs a step: assigns numbers to the messages of a source, and hands them out. None if it has no message, or a
-    /// pass has to do something first. Otherwise whether a pass has to follow.
+    /// pass has to do something first. Otherwise whether there may be waiters to wake, or
+    /// [rare work](Self::take_rare_work).
     #[inline(always)]
     pub(crate) fn step(&mut self, state: &LaneState) -> Option<bool> {
         let Self { board, sequencer, sources, destinations, changes, .. } = self;
@@ -114,7 +117,8 @@ impl Dispatcher {
             }
             SourceKind::Outbox(it) if ptr::eq(it.log.state(), state) => {
                 source.active_pass = pass;
-                return Some(self.step_outbox(id, tail));
+                self.step_outbox(id, tail);
+                return Some(true);
             }
             _ => return None,
         };
@@ -136,17 +140,47 @@ impl Dispatcher {
         Some(has_parked)
     }
 
-    /// Runs the turns of an outbox up to the position `tail`. True if a pass has to follow.
+    /// Runs the turns of an outbox up to the position `tail`.
     #[inline(never)]
-    fn step_outbox(&mut self, id: usize, tail: u64) -> bool {
+    fn step_outbox(&mut self, id: usize, tail: u64) {
         self.board.fast_path_runs.increment_alone();
         self.turns().assign_up_to(id, tail);
         self.sequencer.publish(0);
 
         reach_waiters();
-        let has_parked = self.destinations.keep_parked() | self.sources.keep_parked();
-        let has_rare_work = self.wake_ups.has_marks() | self.destinations.has_abandoned();
-        has_parked | has_rare_work | self.sources.take_needs_pass()
+    }
+
+    /// Runs the step that hands out reserved numbers. Leaves them to a pass if a sender has joined or ended.
+    ///
+    /// Returns the run of the receiver's lane, if there was nothing else. Otherwise the runs are in the inboxes.
+    #[inline]
+    pub(crate) fn step_reserved(
+        &mut self,
+        lane: &LaneState,
+        inbox: &InboxReader,
+    ) -> Option<OwnRun> {
+        if inbox.has_next() || !self.board.posts.is_empty() {
+            return None;
+        }
+        self.board.fast_path_runs.increment_alone();
+        if let own @ Some(_) = self.run_reserved_turns(Some((lane, inbox.inbox()))) {
+            return own;
+        }
+        reach_waiters();
+        while let Some(id) = self.served.pop() {
+            if self.sources.get(id).is_some_and(|source| source.state().has_seq_waiter()) {
+                self.sources.wake_writer(id);
+            }
+        }
+        None
+    }
+
+    /// Whether a step has left work that only a pass does. The caller has to request that.
+    #[inline]
+    pub(crate) fn take_rare_work(&mut self) -> bool {
+        !self.done_marks.is_empty()
+            | self.destinations.has_abandoned()
+            | self.sources.take_needs_pass()
     }
 
     /// Whether the shard has only one receiver.

@@ -21,23 +21,24 @@ use super::Dispatcher;
 use super::sequencer::Sequencer;
 use super::source::{OutboxTarget, SourceKind};
 use super::sources::Sources;
-use super::wake_ups::WakeUps;
+use super::wake_ups::DoneMarks;
 use crate::engine::board::{Chain, DONE_LINK, Mark, MarkKind, Origin};
 use crate::engine::lane::{LaneState, NO_POSITION, TargetLog};
 use crate::sync::Arc;
 
 /// Assigns the next sequence number to a mark, unless it was withdrawn.
-fn assign_mark(mark: Arc<Mark>, sequencer: &mut Sequencer, wake_ups: &mut WakeUps) {
+fn assign_mark(mark: Arc<Mark>, sequencer: &mut Sequencer, done_marks: &mut DoneMarks) {
     sequencer.assign_mark(&mark);
-    wake_ups.finish_mark(mark);
+    done_marks.push(mark);
 }
 
 /// Assigns numbers to the marks of an outbox that come before its next message. Returns the position of the next mark.
+#[inline]
 pub(super) fn assign_due_marks(
     id: usize,
     sequencer: &mut Sequencer,
     sources: &mut Sources,
-    wake_ups: &mut WakeUps,
+    done_marks: &mut DoneMarks,
 ) -> u64 {
     let source = &mut sources[id];
     let assigned = source.assigned;
@@ -48,7 +49,7 @@ pub(super) fn assign_due_marks(
             Some(position) if position > assigned => return position,
             Some(_) => {
                 if let Some(mark) = marks.pop() {
-                    assign_mark(mark, sequencer, wake_ups);
+                    assign_mark(mark, sequencer, done_marks);
                 }
             }
         }
@@ -65,7 +66,7 @@ impl Dispatcher {
         let mut submitted = self.board.marks.take();
         while let Some(mark) = submitted.pop() {
             match mark.take_kind() {
-                MarkKind::Plain => assign_mark(mark, &mut self.sequencer, &mut self.wake_ups),
+                MarkKind::Plain => assign_mark(mark, &mut self.sequencer, &mut self.done_marks),
                 MarkKind::Gate(writers) => self.add_gate(mark, &writers),
                 MarkKind::Revoke(writers) => self.sources.gates.add_revocation(mark, writers),
                 MarkKind::Outbox(log) => self.queue_mark(mark, &log),
@@ -81,7 +82,7 @@ impl Dispatcher {
     /// Assigns numbers to the gates that have opened. To be called after the messages have theirs.
     pub(super) fn assign_gates(&mut self) {
         for gate in self.sources.gates.drain_open().filter_map(|mark| mark.open().cloned()) {
-            assign_mark(gate, &mut self.sequencer, &mut self.wake_ups);
+            assign_mark(gate, &mut self.sequencer, &mut self.done_marks);
         }
     }
 
@@ -104,7 +105,7 @@ impl Dispatcher {
         for mark in left {
             // Another shard may have a part of the same gate, and only one of them may link it.
             if self.global.refuse(mark.whole()) {
-                self.wake_ups.finish_mark(mark.whole().clone());
+                self.done_marks.push(mark.whole().clone());
             }
         }
         self.board.marks.finish_assigning();
@@ -112,7 +113,7 @@ impl Dispatcher {
 
     /// Takes the marks that have got their numbers, or never get one.
     pub(crate) fn take_done_marks(&mut self) -> Chain<DONE_LINK> {
-        self.wake_ups.take_marks()
+        std::mem::take(&mut self.done_marks)
     }
 
     fn add_gate(&mut self, mark: Arc<Mark>, writers: &[Origin]) {
@@ -127,14 +128,14 @@ impl Dispatcher {
     /// Adds a mark to an outbox. It comes after the messages that the outbox had sent before.
     fn queue_mark(&mut self, mark: Arc<Mark>, log: &TargetLog) {
         self.apply_changes_until(|| log.state().is_known());
-        let Self { sequencer, sources, wake_ups, .. } = self;
+        let Self { sequencer, sources, done_marks, .. } = self;
         // An outbox that was released has no messages left.
-        let Some(id) = log.state().id() else { return assign_mark(mark, sequencer, wake_ups) };
+        let Some(id) = log.state().id() else { return assign_mark(mark, sequencer, done_marks) };
         let id = id as usize;
         let source = &mut sources[id];
         source.outbox_mut().marks.push(mark);
         let (assigned, tail) = (source.assigned, source.tail);
-        let next = assign_due_marks(id, sequencer, sources, wake_ups);
+        let next = assign_due_marks(id, sequencer, sources, done_marks);
         debug_assert!(next > assigned, "the mark was due");
         if next != u64::MAX && next > tail {
             // The messages before it were published after this pass read the tail.
@@ -149,7 +150,7 @@ impl Dispatcher {
         let is_known =
             || notice.inbox.destination_id().is_some() || notice.inbox.joined_at().is_some();
         self.apply_changes_until(is_known);
-        let Self { sequencer, destinations, wake_ups, global, .. } = self;
+        let Self { sequencer, destinations, done_marks, global, .. } = self;
         if let Some(id) = notice.inbox.destination_id() {
             destinations.wake_receiver(id);
         }
@@ -158,7 +159,7 @@ impl Dispatcher {
             // The receiver has gone: the notice takes no sequence number.
             global.refuse(&mark);
         }
-        wake_ups.finish_mark(mark);
+        done_marks.push(mark);
     }
 
     fn revoke_writers(&mut self) {

@@ -17,7 +17,7 @@ use super::marks;
 use super::sequencer::Sequencer;
 use super::source::{OutboxTarget, Route, TURN_MAX, reach_suspended_writers};
 use super::sources::Sources;
-use super::wake_ups::WakeUps;
+use super::wake_ups::DoneMarks;
 use crate::engine::lane::Run;
 use crate::sync::Mechanism;
 
@@ -33,7 +33,7 @@ pub(super) struct OutboxTurn<'a> {
     pub(super) sequencer: &'a mut Sequencer,
     pub(super) sources: &'a mut Sources,
     pub(super) destinations: &'a mut Destinations,
-    pub(super) wake_ups: &'a mut WakeUps,
+    pub(super) done_marks: &'a mut DoneMarks,
     /// The targets of the current window. The turns of all outboxes use this memory.
     pub(super) window: &'a mut Vec<u16>,
 }
@@ -58,7 +58,7 @@ impl OutboxTurn<'_> {
         let (mut step, mut last_seq) = (Step::Next, 0);
         while step == Step::Next {
             let next_mark =
-                marks::assign_due_marks(id, self.sequencer, self.sources, self.wake_ups);
+                marks::assign_due_marks(id, self.sequencer, self.sources, self.done_marks);
             let source = &self.sources[id];
             let start = source.assigned;
             let turn_end = if source.ended { source.tail } else { before + TURN_MAX };

@@ -1,7 +1,8 @@
 //! The sequencer: claims a shard's sequence numbers from the clock, and tells when their runs are handed out.
 
-use crate::engine::board::{Board, Global, Mark};
-use crate::engine::lane::{ListedReservation, ReservationNode};
+use crate::engine::board::{Board, Claim, Global, Mark};
+use crate::engine::lane::ListedReservation;
+use crate::engine::wait::Taken;
 use crate::sync::Arc;
 
 /// See the module's documentation.
@@ -82,27 +83,23 @@ impl Sequencer {
         self.last = last;
     }
 
-    /// Moves the reservations to `taken`, and puts the floor below their numbers.
-    pub(super) fn take_reservations(&mut self, taken: &mut Vec<ReservationNode>) {
+    /// Takes the reservations, and puts the floor below their numbers.
+    pub(super) fn take_reservations(&mut self) -> Taken<ListedReservation> {
         // The clock first: a claim that it covers has lowered the cap before.
         self.board.floor.begin_claims(self.board.reservations.cap(self.now()));
         self.epoch = self.epoch.wrapping_add(1);
-        self.board.reservations.take(self.epoch, taken);
+        self.board.reservations.take(self.epoch)
     }
 
-    /// Calls `hand_out` if a reservation has numbers. Meanwhile [`assign`](Self::assign) returns these, and those of
-    /// the reservations that continue it.
-    pub(super) fn use_reservation(
-        &mut self,
-        ListedReservation { reservation, last, .. }: &ListedReservation,
-        hand_out: impl FnOnce(&mut Self),
-    ) {
-        let Some(last) = *last else { return };
-        let before = last - (reservation.end - reservation.start);
-        (self.last, self.is_reserved) = (before, true);
-        hand_out(self);
+    /// Has [`assign`](Self::assign) return the numbers of a claim, until [`end_reserved`](Self::end_reserved).
+    pub(super) fn begin_reserved(&mut self, claim: &Claim) {
+        self.last = claim.first() - 1;
+        self.is_reserved = true;
+    }
+
+    pub(super) fn end_reserved(&mut self, claim: &Claim) {
         self.is_reserved = false;
-        self.publish_time(before + 1, reservation.at);
+        self.publish_time(claim.first(), claim.at);
     }
 
     /// In a follower: moves the clock, since everything up to `seq` was handed out.

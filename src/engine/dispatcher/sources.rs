@@ -14,6 +14,7 @@ use crate::engine::wait::{Parker, ReadySet};
 use crate::sync::{Arc, Mechanism, shrink_list, shrink_table};
 
 /// See the module's documentation.
+#[derive(Default)]
 pub(super) struct Sources {
     active: ActiveSet,
     pub(super) gates: Gates,
@@ -23,7 +24,7 @@ pub(super) struct Sources {
     revoked_to_wake: Vec<Arc<Parker>>,
     /// The table has become much smaller than it was, and the pass has yet to shrink its lists.
     has_shrunk: bool,
-    /// This pass clears no wake-up flag. See [`Dispatcher::pass_and_watch`](super::Dispatcher::pass_and_watch).
+    /// This pass clears no wake-up flag. See [`Dispatcher::pass`](super::Dispatcher::pass).
     keeps_flags: bool,
     /// The pass leaves something to be done, so another has to follow.
     needs_pass: bool,
@@ -40,20 +41,7 @@ pub(super) struct Sources {
 
 impl Sources {
     pub(super) fn new(limits: ActivityLimits, serves_spinning: bool) -> Self {
-        Self {
-            slab: Slab::new(),
-            active: ActiveSet::new(limits),
-            gates: Gates::default(),
-            passes: 0,
-            has_shrunk: false,
-            keeps_flags: false,
-            writers_to_wake: Vec::new(),
-            revoked_to_wake: Vec::new(),
-            needs_pass: false,
-            members_joined: false,
-            branching: 0,
-            serves_spinning,
-        }
+        Self { active: ActiveSet::new(limits), serves_spinning, ..Self::default() }
     }
 
     pub(super) fn get(&self, id: usize) -> Option<&SourceState> {
@@ -264,6 +252,7 @@ impl Sources {
     }
 
     /// Takes the next writer to wake that is parked.
+    #[inline]
     pub(super) fn next_parked_writer(&mut self) -> Option<Arc<Parker>> {
         while let Some(parker) = self.revoked_to_wake.pop() {
             if parker.has_waiter() {
@@ -278,20 +267,6 @@ impl Sources {
             }
         }
         None
-    }
-
-    /// Forgets the writers to wake that are not parked. True if one is left for the next pass.
-    #[inline]
-    pub(super) fn keep_parked(&mut self) -> bool {
-        let Self { writers_to_wake, slab, .. } = self;
-        let is_parked = |id| slab.get(id).is_some_and(|it| it.state().parker().has_waiter());
-        while writers_to_wake.pop_if(|id| !is_parked(*id)).is_some() {}
-        self.has_writers_to_wake()
-    }
-
-    /// Whether there may be writers left to wake.
-    pub(super) fn has_writers_to_wake(&self) -> bool {
-        !self.writers_to_wake.is_empty() || !self.revoked_to_wake.is_empty()
     }
 
     // Broadcasts.

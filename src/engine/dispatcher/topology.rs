@@ -11,7 +11,7 @@ use super::destinations::close_inbox;
 use super::outbox;
 use super::source::{Broadcast, OutboxState, OutboxTarget, Recipients, SourceKind, TopologyCheck};
 use super::sources::Sources;
-use crate::engine::board::{Change, Membership, Post, Topology};
+use crate::engine::board::{Change, Claims, Membership, NewWriter, Post, Readers, Topology};
 use crate::engine::lane::{ExplicitSeqs, Inbox, LaneState, TargetLog};
 use crate::sync::Arc;
 
@@ -62,28 +62,22 @@ impl Shutdown {
             }
             Change::AddMembers { join } => self.close_members(&join.memberships),
             Change::RemoveMembers { leave } => self.close_members(&leave.memberships),
-            Change::AddGroupForwarder { explicit_seqs, members } => {
-                self.close_lane(explicit_seqs.state());
-                self.close_members(members);
+            Change::AddWriter { writer, readers } => {
+                self.close_lane(match writer {
+                    NewWriter::Lane { lane, .. } | NewWriter::Target { lane, .. } => lane,
+                    NewWriter::Forwarder(explicit_seqs) => explicit_seqs.state(),
+                    NewWriter::Outbox(log) => log.state(),
+                });
+                match readers {
+                    Readers::None => {}
+                    Readers::One { inbox, .. } => close_inbox(inbox),
+                    Readers::Group(members) => self.close_members(members),
+                }
             }
-            Change::AddBroadcaster { lane, members, .. }
-            | Change::AddGroupTarget { lane, members, .. } => {
-                self.close_lane(lane);
-                self.close_members(members);
+            Change::EndSource { source } => self.close_lane(source.state()),
+            Change::RetireTarget { log, .. } | Change::RemoveTarget { log, .. } => {
+                self.close_lane(log.state());
             }
-            Change::AddLane { lane, inbox, .. } | Change::AddTarget { lane, inbox, .. } => {
-                self.close_lane(lane);
-                close_inbox(inbox);
-            }
-            Change::AddForwarder { explicit_seqs, inbox, .. } => {
-                self.close_lane(explicit_seqs.state());
-                close_inbox(inbox);
-            }
-            Change::AddClosedLane { lane } | Change::EndLane { lane } => self.close_lane(lane),
-            Change::AddOutbox { log }
-            | Change::EndOutbox { log }
-            | Change::RetireTarget { log, .. }
-            | Change::RemoveTarget { log, .. } => self.close_lane(log.state()),
         }
     }
 }
@@ -178,51 +172,49 @@ impl Dispatcher {
                 self.destinations.add(&inbox);
                 self.add_join(join, Some(inbox));
             }
-            Change::AddLane { lane, inbox, key } => {
-                let route = self.destinations.connect(&inbox, key);
-                self.add_source(SourceKind::Lane { lane, route, new: None });
-            }
-            Change::AddClosedLane { lane } => {
-                self.add_source(SourceKind::Lane { lane, route: None, new: None });
-            }
-            Change::AddBroadcaster { lane, after, members } => {
-                self.add_source(SourceKind::Broadcast(Broadcast::new(lane, after)));
-                self.add_members(&members);
-            }
+            Change::AddWriter { writer, readers } => self.add_writer(writer, &readers),
             Change::AddMembers { join } => self.add_join(join, None),
             Change::RemoveMembers { leave } => self.add_leave(*leave),
-            Change::AddForwarder { explicit_seqs, inbox, key } => {
-                match self.destinations.connect(&inbox, key) {
-                    Some(route) => self.add_forwarder(explicit_seqs, Recipients::One(route)),
-                    None => explicit_seqs.state().release(),
-                }
-            }
-            Change::AddGroupForwarder { explicit_seqs, members } => {
-                let broadcast = Broadcast::new(explicit_seqs.state().clone(), None);
-                self.add_forwarder(explicit_seqs, Recipients::Group(broadcast));
-                self.add_members(&members);
-            }
-            Change::AddOutbox { log } => {
-                self.add_source(SourceKind::Outbox(OutboxState::new(log)));
-            }
-            Change::AddTarget { log, target, lane, inbox, key } => {
-                // If the receiver has gone, the outbox has the target all the same, and its messages are skipped.
-                let route = self.destinations.connect(&inbox, key);
-                self.add_target(&log, target, OutboxTarget::new(lane, route, None));
-            }
-            Change::AddGroupTarget { log, target, lane, members } => {
-                let broadcast = Box::new(Broadcast::new(lane.clone(), None));
-                self.add_target(&log, target, OutboxTarget::new(lane, None, Some(broadcast)));
-                self.add_members(&members);
-            }
-            Change::EndLane { lane } => self.reactivate(&lane),
-            Change::EndOutbox { log } => self.reactivate(log.state()),
+            Change::EndSource { source } => self.reactivate(source.state()),
             Change::RemoveTarget { log, target } => self.remove_target(&log, target),
             Change::RetireTarget { log, lane } => self.retire_target(&log, &lane),
             Change::RemoveReceiver { inbox } => self.remove_receiver(&inbox),
         }
         if self.serves_spinning() {
             self.prepare_for_spinning();
+        }
+    }
+
+    fn add_writer(&mut self, writer: NewWriter, readers: &Readers) {
+        // If the receiver has gone, a lane joins all the same, and its messages are skipped.
+        let (route, members) = match readers {
+            Readers::None => (None, None),
+            Readers::One { inbox, key } => (self.destinations.connect(inbox, *key), None),
+            Readers::Group(members) => (None, Some(members)),
+        };
+        let broadcast =
+            |lane: &Arc<LaneState>, after| members.map(|_| Broadcast::new(lane.clone(), after));
+
+        match writer {
+            NewWriter::Lane { lane, after } => self.add_source(match broadcast(&lane, after) {
+                Some(broadcast) => SourceKind::Broadcast(broadcast),
+                None => SourceKind::Lane { lane, route, new: None },
+            }),
+            NewWriter::Forwarder(seqs) => match (broadcast(seqs.state(), None), route) {
+                (Some(broadcast), _) => self.add_forwarder(seqs, Recipients::Group(broadcast)),
+                (None, Some(route)) => self.add_forwarder(seqs, Recipients::One(route)),
+                (None, None) => seqs.state().release(),
+            },
+            NewWriter::Outbox(log) => self.add_source(SourceKind::Outbox(OutboxState::new(log))),
+            NewWriter::Target { log, index, lane } => {
+                let broadcast = broadcast(&lane, None).map(Box::new);
+                self.add_target(&log, index, OutboxTarget::new(lane, route, broadcast));
+            }
+        }
+
+        for membership in members.into_iter().flatten() {
+            broadcast::add_member(membership, &mut self.sources, &mut self.destinations);
+            broadcast::begin_member(membership, &mut self.sources);
         }
     }
 
@@ -266,21 +258,20 @@ impl Dispatcher {
         }
     }
 
-    fn add_source(&mut self, kind: SourceKind) -> usize {
+    fn add_source(&mut self, kind: SourceKind) {
         let id = self.sources.add(kind, &self.board.ready);
         if self.serves_spinning() {
             // The sweeper learns of the source now, and not with its first message.
             self.served.push(id);
         }
-        id
     }
 
     /// Prepares the shard for passes without a system call or an allocation.
     pub(super) fn prepare_for_spinning(&mut self) {
-        self.board.set_serves_spinning();
         // Each reservation with numbers becomes a run. Each source can have a few without.
         let reservations = self.destinations.prepare_for_spinning() + 2 * self.sources.len();
-        self.reserved.reserve(reservations);
+        // `Claims` would free memory that is no larger than its own.
+        self.claims.reserve(reservations + Claims::new().capacity() + 1);
         self.work.reserve(self.sources.len());
         // A source can be served for a reservation, and then in its turn.
         self.served.reserve(2 * self.sources.len());
@@ -289,14 +280,6 @@ impl Dispatcher {
     fn add_forwarder(&mut self, explicit: Arc<ExplicitSeqs>, recipients: Recipients) {
         let Some(merge) = &mut self.merge else { unreachable!("only a follower has forwarders") };
         merge.add(explicit, recipients, &mut self.sources, &self.board.ready);
-    }
-
-    /// Adds the members of a new lane.
-    fn add_members(&mut self, memberships: &[Membership]) {
-        for membership in memberships {
-            broadcast::add_member(membership, &mut self.sources, &mut self.destinations);
-            broadcast::begin_member(membership, &mut self.sources);
-        }
     }
 
     fn add_target(&mut self, log: &TargetLog, index: u16, target: OutboxTarget) {

@@ -6,19 +6,23 @@
 use std::num::NonZeroU64;
 
 use super::Shard;
+use super::shards::Locked;
 use crate::engine::board::{Board, BoardGuard, Global};
 use crate::engine::clock::Seq;
 use crate::engine::dispatcher::{OwnRun, assign_own_run};
 use crate::engine::lane::{InboxReader, LaneState};
+
+/// A writer that runs steps sweeps after so many, as it would after so many passes.
+const WRITER_STEPS_PER_SWEEP: u64 = 64;
 
 /// What a thread has to do after a claim, once it has released all its locks.
 #[derive(Clone, Copy, Default)]
 #[must_use = "other threads rely on it"]
 pub(crate) struct Deferred {
     /// Another thread has requested a pass meanwhile.
-    needs_pass: bool,
+    pub(super) needs_pass: bool,
     /// The clock has reached the number of a waiter.
-    wakes_clock_waiters: bool,
+    pub(super) wakes_clock_waiters: bool,
 }
 
 impl Deferred {
@@ -32,7 +36,7 @@ impl Deferred {
 /// The numbers that a receiver has claimed for one of its lanes.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct SeqClaim {
-    /// 0 if the messages need a pass.
+    /// 0 if the messages need a pass, or their runs are in the inbox.
     pub(crate) len: u64,
     pub(crate) first_seq: u64,
     pub(crate) deferred: Deferred,
@@ -60,14 +64,14 @@ impl Shard {
         };
         let Some(mut held) = board.lock.try_lock_at_once() else { return SeqClaim::default() };
         let (run, needs_pass) = match *held {
-            Some(last) => {
+            Some(last) if !board.reservations.is_open() => {
                 let run = assign_own_run(lane, inbox.inbox(), board, &global.clock, || last.get());
                 if let Some(run) = run {
                     *held = NonZeroU64::new(run.last_seq());
                 }
                 (run, held.release())
             }
-            None => shard.assign_by_dispatcher(held, lane, inbox),
+            _ => shard.assign_by_dispatcher(held, lane, inbox),
         };
 
         let deferred = if run.is_some() { find_waiters(global) } else { Deferred::default() };
@@ -84,6 +88,14 @@ impl Shard {
         inbox: &InboxReader,
     ) -> (Option<OwnRun>, bool) {
         let mut held = self.open(held);
+        if self.board.reservations.is_open() {
+            let run = held.poison_on_panic(|dispatcher| dispatcher.step_reserved(lane, inbox));
+            if run.is_some() {
+                return (run, held.dispatcher.release());
+            }
+            self.finish_step(held);
+            return (None, false);
+        }
         let run = held.poison_on_panic(|dispatcher| dispatcher.assign_own_lane(lane, inbox));
         if let Some(run) = run.filter(|_| held.dispatcher.is_receiver_alone()) {
             held.dispatcher.leave_to_receiver(run.last_seq());
@@ -92,18 +104,41 @@ impl Shard {
     }
 
     /// Assigns numbers to the messages of a broadcaster or an outbox, if the shard is free and needs no pass first.
-    /// False if another thread holds the shard.
-    pub(crate) fn try_step(&self, source: &LaneState) -> bool {
+    /// Returns whether it has; none if another thread holds the shard.
+    pub(crate) fn try_step(&self, source: &LaneState) -> Option<bool> {
         if self.engine.shutdown.get().is_some() {
-            return true;
+            return Some(false);
         }
-        let Some(mut held) = self.try_lock() else { return false };
-        let stepped = held.poison_on_panic(|dispatcher| dispatcher.step(source));
-        let needs_pass = held.dispatcher.release() | (stepped == Some(true));
-        // The step has passed the fence that a waiter for the clock relies on.
-        let wakes_clock_waiters = stepped.is_some() && self.global.has_reached_waiter();
-        self.run_deferred(Deferred { needs_pass, wakes_clock_waiters });
-        true
+        let mut held = self.try_lock()?;
+        let has_effects = held.poison_on_panic(|dispatcher| dispatcher.step(source));
+        if has_effects == Some(true) || has_effects.is_some() && self.global.has_reached_waiter() {
+            self.finish_step(held);
+        } else {
+            held.release();
+        }
+        Some(has_effects.is_some())
+    }
+
+    /// Runs the step of an outbox for its writer, whose receiver is parked. False if the writer has to request a pass.
+    pub(crate) fn step_as_writer(&self, log: &LaneState) -> bool {
+        // Only a pass clears the flag of the log, and serves the waiters for the clock that have set it.
+        let has_stepped =
+            self.allows_fast_path() && !log.needs_pass() && self.try_step(log) == Some(true);
+        let steps = &self.live().board.fast_path_runs;
+        if has_stepped && steps.get().is_multiple_of(WRITER_STEPS_PER_SWEEP) {
+            self.sweep_while_busy();
+        }
+        has_stepped
+    }
+
+    /// Releases the shard after a step, which has passed the fence that waiters rely on, and wakes these.
+    #[inline(never)]
+    fn finish_step(&self, mut held: Locked<'_>) {
+        let needs_pass = held.dispatcher.take_rare_work() | held.release_and_wake();
+        self.run_deferred(Deferred {
+            needs_pass,
+            wakes_clock_waiters: self.global.has_reached_waiter(),
+        });
     }
 
     /// Whether a thread claims the number of a plain mark or a state itself. Otherwise it submits a mark to a pass.

@@ -109,7 +109,7 @@ impl Shard {
         let only_one = self.engine.lock_all.lock();
         let (mut all, mut known) = (Vec::new(), HashSet::new());
         for shard in shards {
-            let mut attempt = 0_u32;
+            let mut backoff = sync::Backoff::default();
             while !known.contains(&std::ptr::from_ref(shard.live())) {
                 if self.engine.shutdown.get().is_some() {
                     drop(only_one);
@@ -121,9 +121,8 @@ impl Shard {
                         known.insert(std::ptr::from_ref(locked.shard));
                         all.push(locked);
                     }
-                    None => sync::back_off(attempt),
+                    None => backoff.wait(),
                 }
-                attempt = attempt.saturating_add(1);
             }
         }
         Some(all)
@@ -173,10 +172,9 @@ impl Shard {
         // list. So a waiter that registers later finds the lock poisoned.
         for Locked { shard, dispatcher } in held {
             // A panic may have come between a claim and its run.
-            shard.board.reservations.take(0, &mut Vec::new());
+            shard.board.reservations.take(0);
             shard.board.floor.end_claims();
             dispatcher.close_all(shutdown);
-            shard.pass_tickets.end_pass(u64::MAX);
             shard.wake_mark_waiters(dispatcher.take_done_marks());
         }
         self.global.clock_waiters.wake(u64::MAX);

@@ -8,9 +8,9 @@ use super::Shard;
 use crate::engine::board::{Change, Post};
 use crate::engine::lane::{AnyLane, Inbox, LaneState, NewLane};
 use crate::engine::wait::Node;
-use crate::sync::{self, Arc};
+use crate::sync::{self, Arc, Backoff};
 
-/// With more pending changes than this, a thread that submits one yields to the thread that runs passes.
+/// With more pending changes than this, a thread that submits one gives way to the thread that runs passes.
 const PENDING_CHANGES_MAX: usize = 1024;
 
 impl Shard {
@@ -32,9 +32,11 @@ impl Shard {
         !self.is_poisoned()
     }
 
-    /// Requests a pass for a list of changes. Yields the thread if changes come faster than passes apply them.
+    /// Requests a pass for a list of changes. Sleeps for a moment if changes come faster than passes apply them.
     pub(crate) fn request_pass_for_changes(&self, pending: usize) {
-        if pending > PENDING_CHANGES_MAX {
+        let is_served_elsewhere =
+            || self.has_dispatcher_thread() || self.live().board.lock.seems_held();
+        if pending > PENDING_CHANGES_MAX && is_served_elsewhere() {
             sync::give_way();
         }
         self.request_pass();
@@ -106,13 +108,13 @@ impl Shard {
     /// Leaves a post for the next pass. False if the engine has ended. Waits only while another thread unites the shard
     /// or closes the engine.
     fn post(&self, post: Post) -> bool {
-        let (mut node, mut attempt) = (Node::new(post), 0_u32);
+        let (mut node, mut backoff) = (Node::new(post), Backoff::default());
         while let Err(refused) = self.live().board.posts.try_push(node) {
             if self.is_poisoned() {
                 return false;
             }
-            sync::back_off(attempt);
-            (node, attempt) = (refused, attempt.saturating_add(1));
+            backoff.wait();
+            node = refused;
         }
         true
     }

@@ -9,7 +9,7 @@
 
 use std::task::{Context, Poll};
 
-use super::{Condition, Shard, TaskWait, Unfinished, WaitFor};
+use super::{Condition, Policy, Shard, TaskWait, Unfinished};
 use crate::engine::board::{ANSWER_WAITER, Chain, DONE_LINK, Mark, TICKET_WAITER};
 use crate::engine::clock::Seq;
 use crate::engine::error::WaitError;
@@ -24,13 +24,13 @@ use crate::sync::{Arc, drop_catching};
 struct MarkDone<'a> {
     shard: &'a Shard,
     mark: &'a Mark,
-    kind: WaitFor,
+    policy: Policy,
     outcome: Option<Result<Seq, WaitError>>,
 }
 
 impl Condition for MarkDone<'_> {
-    fn kind(&self) -> WaitFor {
-        self.kind
+    fn policy(&self) -> Policy {
+        self.policy
     }
 
     fn look(&mut self) -> bool {
@@ -39,7 +39,7 @@ impl Condition for MarkDone<'_> {
     }
 
     fn announce(&mut self, parker: &Arc<Parker>) -> bool {
-        let index = if self.kind == WaitFor::Answer { ANSWER_WAITER } else { TICKET_WAITER };
+        let index = if self.policy == Policy::ANSWER { ANSWER_WAITER } else { TICKET_WAITER };
         self.mark.register_waiter(index, parker);
         false
     }
@@ -111,7 +111,7 @@ impl Shard {
     #[cold]
     pub(crate) fn settle_marks(&self) {
         if !self.is_manual() && !self.claims_at_once() {
-            self.pass_for_try(|| true);
+            self.await_pass(|| true);
         }
     }
 
@@ -119,10 +119,10 @@ impl Shard {
     pub(crate) fn wait_for_mark(
         &self,
         mark: &Mark,
-        kind: WaitFor,
+        policy: Policy,
         deadline: Option<Deadline>,
     ) -> Option<Result<Seq, WaitError>> {
-        let mut done = MarkDone { shard: self, mark, kind, outcome: None };
+        let mut done = MarkDone { shard: self, mark, policy, outcome: None };
         if !done.look() && self.wait_parking(&mut done, deadline) == Err(Unfinished::Poisoned) {
             return Some(Err(WaitError));
         }
@@ -133,7 +133,7 @@ impl Shard {
     pub(crate) fn poll_for_mark(
         self: &Arc<Self>,
         mark: &Mark,
-        kind: WaitFor,
+        policy: Policy,
         task_wait: &mut TaskWait,
         cx: &Context<'_>,
     ) -> Poll<Result<Seq, WaitError>> {
@@ -144,7 +144,7 @@ impl Shard {
         if self.may_poll_again() && self.yield_task_once(task_wait, cx, || false) {
             return Poll::Pending;
         }
-        let mut done = MarkDone { shard: self, mark, kind, outcome: None };
+        let mut done = MarkDone { shard: self, mark, policy, outcome: None };
         self.poll(&mut done, task_wait, cx).map(|_| done.outcome.unwrap_or(Err(WaitError)))
     }
 

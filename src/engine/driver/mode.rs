@@ -92,7 +92,7 @@ pub enum Idle {
     Spin,
     /// Yields to other threads, and then runs the next pass.
     Yield,
-    /// Yields a few times, and then parks until a pass is due. This is the default.
+    /// Polls for a moment, if that has paid lately, and then parks until a pass is due. This is the default.
     #[default]
     Park,
 }

@@ -8,8 +8,8 @@
 //! Wakers and callbacks run after the shard's lock was released, because they can run user code.
 //!
 //! **Which thread continues.** If another thread has requested a pass meanwhile, the thread that releases the lock has
-//! to run it. After a few such passes it yields with the lock free, so that the requesting threads run their passes
-//! themselves.
+//! to run it. After a few such passes it leaves the lock free for a moment, so that the requesting threads run their
+//! passes themselves.
 
 use super::Shard;
 use super::mode::{Drive, Hook};
@@ -27,32 +27,25 @@ pub(super) struct PassOutcome {
 }
 
 impl Shard {
-    /// Runs a pass if no other thread does. Leaves passes to the dispatcher thread, if there is one.
+    /// Whether a dispatcher thread runs the passes.
     #[inline]
-    pub(crate) fn try_pass(&self) {
-        match &self.engine.drive {
-            Drive::Callers => self.try_pass_beside_thread(),
-            Drive::Thread(_) if !self.engine.thread.has_ended() => {}
-            Drive::Thread(_) => self.try_pass_beside_thread(),
-            Drive::Manual(hook) => self.call_hook(hook),
-        }
+    pub(super) fn has_dispatcher_thread(&self) -> bool {
+        matches!(self.engine.drive, Drive::Thread(_)) && !self.engine.thread.has_ended()
     }
 
     /// Runs a pass if no other thread does, also if there is a dispatcher thread.
     #[inline]
-    pub(super) fn try_pass_beside_thread(&self) {
+    pub(crate) fn try_pass(&self) {
         match &self.engine.drive {
             Drive::Manual(hook) => self.call_hook(hook),
-            _ => {
-                self.pass_if_free();
-            }
+            _ => _ = self.pass_if_free(),
         }
     }
 
-    /// Runs a pass if the shard is free, whatever the drive. True if a pass did something.
+    /// Runs a pass if the shard is free, whatever the drive. Returns whether a pass did something.
     #[inline]
-    pub(super) fn pass_if_free(&self) -> bool {
-        self.try_lock().is_some_and(|held| self.run_passes_and_callbacks(held))
+    pub(super) fn pass_if_free(&self) -> Option<bool> {
+        self.try_lock().map(|held| self.run_passes_and_callbacks(held))
     }
 
     /// Runs a pass, or has the holder of the shard run one, whatever the drive. True if a pass did something.
@@ -65,20 +58,17 @@ impl Shard {
     pub(crate) fn request_pass(&self) {
         self.board.requests.add(1);
         match &self.engine.drive {
-            Drive::Callers => {
-                self.pass_or_request();
-            }
+            Drive::Callers => {}
             Drive::Thread(_) => {
                 // Pairs with the fences of the dispatcher thread, before it parks and when it ends.
                 fence!("drive.kick.fence", SeqCst);
-                if self.engine.thread.has_ended() {
-                    self.pass_or_request();
-                } else {
-                    self.engine.thread.wake();
+                if self.has_dispatcher_thread() {
+                    return self.engine.thread.wake();
                 }
             }
-            Drive::Manual(hook) => self.call_hook(hook),
+            Drive::Manual(hook) => return self.call_hook(hook),
         }
+        self.pass_or_request();
     }
 
     /// Asks the program for a pass. A close that waits runs the passes in its place.
@@ -95,14 +85,13 @@ impl Shard {
 
     /// Runs passes until nothing is left to do. If another thread is running a pass, waits for its end.
     pub(crate) fn run_until_idle(&self) {
-        let mut attempt = 0_u32;
+        let mut backoff = sync::Backoff::default();
         while !self.is_poisoned() {
-            match self.try_lock().map(|held| self.run_passes_and_callbacks(held)) {
-                Some(true) => attempt = 0,
+            match self.pass_if_free() {
+                Some(true) => backoff = sync::Backoff::default(),
                 Some(false) => break,
-                None => sync::back_off(attempt),
+                None => backoff.wait(),
             }
-            attempt = attempt.saturating_add(1);
         }
     }
 
@@ -136,18 +125,16 @@ impl Shard {
                 break;
             }
             let shard = held.shard;
-            let tickets = shard.pass_tickets.begin_pass();
             let generation = held.dispatcher.generation();
-            let mut effects = self.run_pass(&mut held, watches);
+            let now = self.timestamp();
+            let mut effects = held.poison_on_panic(|it| it.pass(now, watches));
             let has_changed = effects.needs_pass || held.dispatcher.generation() != generation;
             outcome.did_something |= effects.has_assigned || effects.needs_pass;
             outcome.has_callbacks |= effects.has_callbacks;
             let to_list = held.dispatcher.take_to_list();
             let serves_spinning = held.dispatcher.serves_spinning();
-            let is_requested = held.dispatcher.release();
-            if let Some(last) = tickets {
-                shard.pass_tickets.end_pass(last);
-            }
+            shard.board.finish_pass();
+            let is_requested = held.release_and_wake();
             let is_due = effects.needs_pass || is_requested;
             let has_waiters_left = shard.apply_effects(&mut effects);
             if has_changed {
@@ -171,7 +158,7 @@ impl Shard {
             watches = needs_flags && !is_due && passes >= EXTRA_PASSES;
             if is_due && passes >= EXTRA_PASSES && !self.spins() {
                 // Threads that keep requesting passes find the shard free meanwhile, and run them themselves.
-                sync::give_way();
+                sync::step_aside();
             }
             match self.lock_or_request() {
                 Some(again) => held = again,
@@ -180,17 +167,9 @@ impl Shard {
         }
     }
 
-    /// Runs one pass. With `watches`, it also sets the flags by which all lanes request a pass after their next
-    /// message.
-    fn run_pass(&self, held: &mut Locked<'_>, watches: bool) -> PassEffects {
-        let now = self.timestamp();
-        held.poison_on_panic(|it| if watches { it.pass_and_watch(now) } else { it.pass(now) })
-    }
-
-    /// Wakes the waiters that a pass has found. True if others remain for the clock, and rely on the lanes' flags.
+    /// Wakes the waiters for marks and for the clock. True if some remain for the clock, and rely on the lanes' flags.
     fn apply_effects(&self, effects: &mut PassEffects) -> bool {
-        self.wake_mark_waiters(effects.take_marks());
-        effects.take_wakes().for_each(|parker| parker.wake());
+        self.wake_mark_waiters(std::mem::take(&mut effects.marks));
         if !(effects.has_assigned && self.global.clock_waiters.has_waiters()) {
             return false;
         }

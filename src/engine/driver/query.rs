@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Shard;
 use crate::engine::dispatcher::Dispatcher;
 use crate::engine::wait::now;
-use crate::sync::{Ordering::Relaxed, back_off};
+use crate::sync::{Ordering::Relaxed, back_off_while};
 
 impl Shard {
     /// Reads something from the shard. None if another thread holds it.
@@ -20,15 +20,8 @@ impl Shard {
     /// more. Waits for a pass that is running, and never holds the shard.
     pub(crate) fn assigned_at(&self, seq: u64) -> Option<u64> {
         // A pass notes its time when it ends.
-        let mut attempt = 0_u32;
-        while self.live().board.lock.seems_held() {
-            if self.is_poisoned() {
-                return None;
-            }
-            back_off(attempt);
-            attempt = attempt.saturating_add(1);
-        }
-        self.live().board.times.as_ref()?.assigned_at(seq)
+        back_off_while(|| self.live().board.lock.seems_held() && !self.is_poisoned());
+        self.live().board.times.as_ref().filter(|_| !self.is_poisoned())?.assigned_at(seq)
     }
 
     /// How many passes there were, how many runs receivers have assigned by the fast path, and how often a pass was

@@ -6,7 +6,6 @@
 use super::Shard;
 use super::claims::Deferred;
 use crate::engine::board::{Epoch, Origin};
-use crate::engine::clock::RangeCell;
 use crate::engine::lane::{LaneState, Reservation, ReservationNode, Reserver};
 use crate::sync::{Arc, READS_BEFORE_LOCKING};
 
@@ -38,40 +37,72 @@ impl Shard {
     /// Claims the numbers for the messages of the caller's lane, which has a bell. If another thread holds the shard,
     /// that thread does it next. Never waits. Can run wakers.
     pub(crate) fn reserve_own(&self, lane: &Arc<LaneState>) {
+        let Some(deferred) = self.claim_own(lane) else { return };
+        self.run_deferred(deferred);
+        // The queue of a shared sender can wait for this number, also if the sweeper has claimed it. The fence of the
+        // claim, or the queue's request, orders this look.
+        if lane.has_seq_waiter() && !lane.is_behind() {
+            lane.parker().wake();
+        }
+    }
+
+    /// The part of [`reserve_own`](Self::reserve_own) that runs no user code. None if another thread sees to the
+    /// numbers, and no thread relies on this call.
+    pub(crate) fn claim_own(&self, lane: &Arc<LaneState>) -> Option<Deferred> {
         let give_back = |node| self.global.spare_reservations.give_back_shown(node);
-        let mut may_have_waiter = false;
+        let mut deferred = None::<Deferred>;
         while lane.is_behind()
             && let Some(mut reserver) = lane.lock_reserver(give_back)
         {
-            let reserved = self.reserve_as_writer(lane, &mut reserver);
-            let is_requested = reserver.release();
-            may_have_waiter |= is_requested || matches!(reserved, Reserved::Claimed(_));
-            match reserved {
-                Reserved::Claimed(deferred) => self.run_deferred(deferred),
+            let claimed = self.claim_further_cell(lane, &mut reserver);
+            match claimed.unwrap_or_else(|| self.reserve_as_writer(lane, &mut reserver)) {
+                Reserved::Claimed(it) => {
+                    deferred.get_or_insert_default().wakes_clock_waiters |= it.wakes_clock_waiters;
+                }
+                Reserved::NeedsPass => deferred.get_or_insert_default().needs_pass = true,
                 Reserved::Left => {}
-                Reserved::NeedsPass => self.request_pass(),
             }
-            if !is_requested {
+            if !reserver.release() {
                 break;
             }
+            deferred.get_or_insert_default();
         }
-        // The queue of a shared sender can wait for this number, also if the sweeper has claimed it. The fence of the
-        // claim, or the queue's request, orders this look.
-        if may_have_waiter && lane.has_seq_waiter() {
-            lane.parker().wake();
+        deferred
+    }
+
+    /// Adds the lane's only message without a number to the writer's last reservation, unless a holder has taken that.
+    fn claim_further_cell(&self, lane: &LaneState, reserver: &mut Reserver) -> Option<Reserved> {
+        let (reservation, position) = reserver.open.take()?;
+        let cell = reservation.further.get((position - reservation.end) as usize)?;
+        if lane.published().0 != position + 1 || self.live().needs_pass_before(lane) {
+            return None;
         }
+        let is_next = || {
+            reserver.look_up_rival(lane, self.clock());
+            lane.numbered() == position
+        };
+        let last = cell.claim(self.clock(), 1, is_next)?;
+        lane.note_own(position + 1, last.get());
+        reserver.open = Some((reservation, position + 1));
+        Some(Reserved::Claimed(self.finish_claim(Some(last))))
     }
 
     fn reserve_as_writer(&self, lane: &Arc<LaneState>, reserver: &mut Reserver) -> Reserved {
         loop {
             reserver.settle_rival(lane, self.clock());
-            let attempt =
-                match self.list_reservation(lane, Some(lane), || reserver.take_spare(lane)) {
-                    Ok(attempt) => attempt,
-                    Err(reserved) => return reserved,
-                };
+            // A further cell has neither a length nor a time of its own.
+            let take_spare =
+                |len| reserver.take_spare(lane, len == 1 && self.time_origin().is_none());
+            let attempt = match self.list_reservation(lane, Some(lane), take_spare) {
+                Ok(attempt) => attempt,
+                Err(reserved) => return reserved,
+            };
             let look_up_rival = || _ = reserver.look_up_rival(lane, self.clock());
             if let Some(reserved) = attempt.claim(lane, look_up_rival) {
+                let Reservation { end, ref further, .. } = *attempt.reservation;
+                if matches!(reserved, Reserved::Claimed(_)) && !further.is_empty() {
+                    reserver.open = Some((attempt.reservation, end));
+                }
                 return reserved;
             }
         }
@@ -83,7 +114,7 @@ impl Shard {
         let lane = origin.lane().filter(|lane| lane.has_bell());
         let is_left_to_sweeper = || lane.is_none_or(|lane| lane.is_left_to_sweeper());
         while is_left_to_sweeper() {
-            let Ok(attempt) = self.list_reservation(source, lane, || spares.take()) else { break };
+            let Ok(attempt) = self.list_reservation(source, lane, |_| spares.take()) else { break };
             lane.inspect(|lane| lane.show(spares.node_to_show(attempt.reservation.clone())));
             let claimed = if is_left_to_sweeper() {
                 attempt.claim(source, || ())
@@ -106,7 +137,7 @@ impl Shard {
         &self,
         source: &LaneState,
         lane: Option<&Arc<LaneState>>,
-        take_spare: impl FnOnce() -> ReservationNode,
+        take_spare: impl FnOnce(u64) -> ReservationNode,
     ) -> Result<Attempt<'_>, Reserved> {
         let (start, (end, _)) = (source.numbered(), source.published());
         if end <= start {
@@ -127,15 +158,15 @@ impl Shard {
             return Err(Reserved::NeedsPass);
         }
 
-        let mut node = take_spare();
+        let mut node = take_spare(end - start);
         (node.value.lane, node.value.id) = (lane.cloned(), source.id().unwrap_or(u32::MAX));
-        let (numbers, at) = (RangeCell::default(), self.timestamp());
-        let reservation = node.value.fill(Reservation { start, end, at, numbers });
+        let reservation = node.value.fill(start, end, self.timestamp());
         Ok(Attempt { shard, reservation, epoch: shard.board.reservations.push(node) })
     }
 
     /// Whether only a pass may number the messages of a source. The caller has read the tail: the marks and changes
     /// that came before a message take effect before it.
+    #[inline(always)]
     fn needs_pass_before(&self, source: &LaneState) -> bool {
         let board = &self.board;
         // No change concerns the messages of a lane with a bell.

@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll};
 
-use super::{Condition, Numbering, Shard, TaskWait, Unfinished, WaitFor};
+use super::{Condition, Numbering, Policy, Shard, TaskWait, Unfinished};
 use crate::engine::clock::Seq;
 use crate::engine::error::StampedError;
 use crate::engine::lane::LaneState;
@@ -18,8 +18,8 @@ struct ClockReached<'a> {
 }
 
 impl Condition for ClockReached<'_> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::Seq(self.seq.get())
+    fn policy(&self) -> Policy {
+        Policy::seq(self.seq.get())
     }
 
     fn look(&mut self) -> bool {
@@ -127,8 +127,8 @@ impl<'a> LastSeq<'a> {
 }
 
 impl Condition for LastSeq<'_> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::OwnSeq
+    fn policy(&self) -> Policy {
+        Policy::OWN_SEQ
     }
 
     fn look(&mut self) -> bool {

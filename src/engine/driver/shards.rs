@@ -21,10 +21,12 @@
 
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use super::lock::DispatcherGuard;
 use super::{EngineState, Shard};
 use crate::engine::board::{Alive, BoardGuard, TopologyGuard};
-use crate::sync;
+use crate::sync::{self, WAKE_BATCH};
 
 /// A shard, and its lock.
 pub(super) struct Locked<'a> {
@@ -34,10 +36,42 @@ pub(super) struct Locked<'a> {
 
 impl Locked<'_> {
     /// Unlocks the shard, and has the pass run that was requested meanwhile.
+    #[inline]
     pub(super) fn release(self) {
         if self.dispatcher.release() {
             self.shard.request_pass();
         }
+    }
+
+    /// Unlocks the shard, and wakes the receivers and writers that a pass or a step has noted. True if a pass was
+    /// requested meanwhile.
+    ///
+    /// Their list is the dispatcher's, so this locks the shard again for each batch, and allocates nothing. If another
+    /// thread holds the shard by then, its pass wakes the rest.
+    #[must_use = "the requester relies on it"]
+    pub(super) fn release_and_wake(mut self) -> bool {
+        let mut is_requested = false;
+        while let Some(first) = self.dispatcher.next_parked() {
+            let Self { shard, mut dispatcher } = self;
+            let mut others = SmallVec::<[_; WAKE_BATCH - 1]>::new();
+            while others.len() < WAKE_BATCH - 1
+                && let Some(parker) = dispatcher.next_parked()
+            {
+                others.push(parker);
+            }
+            is_requested |= dispatcher.release();
+
+            first.wake();
+            others.iter().for_each(|parker| parker.wake());
+            let may_have_more = others.len() == WAKE_BATCH - 1;
+            // A parker may be the last owner of a waker.
+            drop((first, others));
+            match may_have_more.then(|| shard.lock_or_request()).flatten() {
+                Some(again) => self = again,
+                None => return is_requested,
+            }
+        }
+        self.dispatcher.release() | is_requested
     }
 }
 
@@ -141,7 +175,7 @@ impl Shard {
     ///
     /// The caller adds its change before it drops the result, so that one pass serves both.
     pub(crate) fn unite(&self, other: &Self) -> Option<United> {
-        let mut attempt = 0_u32;
+        let mut backoff = sync::Backoff::default();
         // A shard of an engine that has ended closes what is added to it.
         while !std::ptr::eq(self.live(), other.live()) && self.engine.shutdown.get().is_none() {
             match (self.try_lock(), other.try_lock()) {
@@ -153,8 +187,7 @@ impl Shard {
                 (Some(one), None) | (None, Some(one)) => one.release(),
                 (None, None) => {}
             }
-            sync::back_off(attempt);
-            attempt = attempt.saturating_add(1);
+            backoff.wait();
         }
         None
     }
@@ -174,6 +207,5 @@ fn absorb(mut kept: Locked<'_>, mut absorbed: Locked<'_>) -> United {
 
     // `United` requests a pass anyway.
     _ = kept.dispatcher.release();
-    from.pass_tickets.end_pass(u64::MAX);
     United(successor)
 }

@@ -267,7 +267,7 @@ impl Shard {
                 break;
             }
             // Threads that keep requesting sweeps find the lock free meanwhile.
-            sync::give_way();
+            sync::step_aside();
             occasion = Occasion::Waiting;
         }
         did_something

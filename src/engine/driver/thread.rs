@@ -16,11 +16,10 @@
 //! pass publishes, passes a fence, and reads `has_ended`. All this also happens if the dispatcher thread panics.
 
 use super::mode::{Driver, Idle};
-use super::runner::pause_after;
-use super::{Condition, Shard, WaitFor};
+use super::{Condition, OnClock, Policy, Shard};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicBool;
-use crate::sync::{self, Arc, Ordering::Relaxed, SPIN_ROUNDS, YIELD_ROUNDS};
+use crate::sync::{self, Arc, Ordering::Relaxed, Polling};
 
 /// What other threads know of the dispatcher thread.
 #[derive(Default)]
@@ -85,21 +84,21 @@ impl Shard {
 fn run(shard: &Arc<Shard>, idle: Idle) {
     let _end = EndGuard(shard);
     let thread = &shard.engine.thread;
-    let mut idle_rounds = 0;
+    let mut polling = Polling::default();
     while !thread.must_stop() && !shard.is_poisoned() {
-        if shard.pass_if_free() {
-            idle_rounds = 0;
+        if shard.pass_if_free() == Some(true) {
+            std::mem::take(&mut polling).succeed();
             continue;
         }
         match idle {
             Idle::Spin => sync::pause(),
-            Idle::Park if idle_rounds >= SPIN_ROUNDS + YIELD_ROUNDS => {
+            Idle::Yield => sync::yield_now(),
+            Idle::Park if polling.pause(|| 0) => {}
+            Idle::Park => {
                 shard.park_once(&mut HasWork(shard), None);
-                idle_rounds = 0;
+                polling = Polling::default();
             }
-            Idle::Yield | Idle::Park => pause_after(idle_rounds),
         }
-        idle_rounds = idle_rounds.saturating_add(1);
     }
 }
 
@@ -109,8 +108,9 @@ fn run(shard: &Arc<Shard>, idle: Idle) {
 struct HasWork<'a>(&'a Shard);
 
 impl Condition for HasWork<'_> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::Work
+    fn policy(&self) -> Policy {
+        // The look runs the passes.
+        Policy { on_clock: OnClock::AnyMove, outlasts_engine: true, ..Policy::PLAIN }
     }
 
     fn look(&mut self) -> bool {

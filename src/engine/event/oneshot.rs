@@ -25,7 +25,7 @@ use std::task::{Wake, Waker};
 
 use crate::engine::board::{ANSWER_WAITER, Mark, MarkKind};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Condition, Shard, WaitFor};
+use crate::engine::driver::{Condition, Policy, Shard};
 use crate::engine::error::{AnswerError, WaitError};
 use crate::engine::wait::{Parker, WakerCell};
 use crate::sync::{Arc, Mutex, wake_task};
@@ -228,8 +228,8 @@ pub(super) struct Replied<'a, R> {
 }
 
 impl<R> Condition for Replied<'_, R> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::Answer
+    fn policy(&self) -> Policy {
+        Policy::ANSWER
     }
 
     fn look(&mut self) -> bool {
@@ -247,8 +247,8 @@ impl<R> Condition for Replied<'_, R> {
 pub(super) struct Abandoned<'a, R>(pub(super) &'a OneShot<R>);
 
 impl<R> Condition for Abandoned<'_, R> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::Answer
+    fn policy(&self) -> Policy {
+        Policy::ANSWER
     }
 
     fn look(&mut self) -> bool {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::oneshot::{Abandoned, Found, OneShot, Replied};
 use super::ticket::Ticket;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shard, TaskWait, Unfinished, WaitFor};
+use crate::engine::driver::{Policy, Shard, TaskWait, Unfinished};
 use crate::engine::error::{AnswerError, AnswerTimeoutError, SendError, TryAnswerError};
 use crate::engine::wait::{Deadline, WaiterId};
 use crate::sync::{Arc, ThreadBudget};
@@ -321,7 +321,7 @@ impl<R> Answer<R> {
         let outcome = match oneshot.look().or_else(|| self.wait_for_reply(deadline))? {
             Found::Outcome(outcome) => outcome,
             Found::Mark(mark) => {
-                oneshot.take_after(oneshot.shard.wait_for_mark(&mark, WaitFor::Answer, deadline)?)
+                oneshot.take_after(oneshot.shard.wait_for_mark(&mark, Policy::ANSWER, deadline)?)
             }
         };
         Some(self.finish(outcome))
@@ -392,7 +392,7 @@ impl<R> Future for Answer<R> {
             Found::Mark(mark) => {
                 let Self { oneshot, mark_wait, .. } = answer;
                 let mark_wait = mark_wait.get_or_insert_default();
-                let outcome = oneshot.shard.poll_for_mark(&mark, WaitFor::Answer, mark_wait, cx);
+                let outcome = oneshot.shard.poll_for_mark(&mark, Policy::ANSWER, mark_wait, cx);
                 oneshot.take_after(ready!(outcome))
             }
         };

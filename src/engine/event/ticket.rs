@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::engine::board::Mark;
 use crate::engine::clock::{Seq, Withdrawal};
-use crate::engine::driver::{Shard, TaskWait, WaitFor};
+use crate::engine::driver::{Policy, Shard, TaskWait};
 use crate::engine::error::{WaitError, WaitTimeoutError};
 use crate::engine::lane::TargetLog;
 use crate::engine::wait::Deadline;
@@ -178,7 +178,7 @@ impl Ticket {
     fn wait_until(&mut self, deadline: Option<Deadline>) -> Option<Result<Seq, WaitError>> {
         // The thread replaces the registration of a task.
         self.task_wait.finish();
-        self.shard.wait_for_mark(&self.mark, WaitFor::Mark, deadline)
+        self.shard.wait_for_mark(&self.mark, Policy::MARK, deadline)
     }
 }
 
@@ -189,7 +189,7 @@ impl Future for Ticket {
     /// result.
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let Self { shard, mark, task_wait, budget } = self.get_mut();
-        let outcome = shard.poll_for_mark(mark, WaitFor::Mark, task_wait, cx);
+        let outcome = shard.poll_for_mark(mark, Policy::MARK, task_wait, cx);
         budget.confirm(outcome, cx)
     }
 }

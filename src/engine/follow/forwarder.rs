@@ -10,7 +10,7 @@ use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use crate::engine::board::Change;
+use crate::engine::board::{Change, NewWriter, Origin};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Shard, TaskWait};
 use crate::engine::error::{
@@ -101,11 +101,8 @@ impl<T: Send + 'static> Forwarder<T> {
     pub(crate) fn join(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Result<Self, AddressError> {
         let lane = Lane::new(endpoint.capacity, Arc::default(), None);
         let explicit_seqs = ExplicitSeqs::new(lane.state().clone(), endpoint.capacity);
-        let outgoing = endpoint.open_lane(&shard, lane, |_, key| Change::AddForwarder {
-            explicit_seqs: explicit_seqs.clone(),
-            inbox: endpoint.inbox.clone(),
-            key,
-        })?;
+        let outgoing =
+            endpoint.open_lane(&shard, lane, |_| NewWriter::Forwarder(explicit_seqs.clone()))?;
         endpoint.forwarded.add(&explicit_seqs, 0, shard.clock().now());
         trace::joined(Participant::Forwarder(&endpoint.label));
         Ok(Self::new(outgoing, explicit_seqs, shard, endpoint))
@@ -145,9 +142,7 @@ impl<T: Send + 'static> Forwarder<T> {
     /// Opens a lane to all members of a group, which they share.
     pub(crate) fn to_group(group: Group<T>, lane: Arc<Lane<T>>) -> Self {
         let explicit_seqs = ExplicitSeqs::new(lane.state().clone(), lane.capacity());
-        group.state.add_lane(lane.clone(), Some(explicit_seqs.clone()), |members| {
-            Change::AddGroupForwarder { explicit_seqs: explicit_seqs.clone(), members }
-        });
+        group.state.add_lane(lane.clone(), NewWriter::Forwarder(explicit_seqs.clone()));
         let (shard, passed) = (group.shard().clone(), explicit_seqs.state().advanced_to());
         let mut producer = Producer::new(lane, shard.global.closing.clone());
         if shard.is_closing() {
@@ -261,7 +256,7 @@ impl<T: Send + 'static> Forwarder<T> {
     /// usable.
     pub fn try_forward(&mut self, seq: Seq, value: T) -> Result<(), TryForwardError<T>> {
         let Some(value) = self.try_push(seq, value)? else { return Ok(()) };
-        self.shard.pass_for_try(|| self.producer.needs_pass());
+        self.shard.await_pass(|| self.producer.needs_pass());
         match self.try_push(seq, value)? {
             None => Ok(()),
             Some(value) => Err(TryForwardError::Full(value)),
@@ -462,7 +457,7 @@ impl<T: Send + 'static> Drop for Forwarder<T> {
             }
         }
         let lane = self.producer.lane().state().clone();
-        self.shard.submit_change(Change::EndLane { lane });
+        self.shard.submit_change(Change::EndSource { source: Origin::Lane(lane) });
         match &self.to {
             Recipients::Group(group) => trace::left(Participant::GroupForwarder(group.name())),
             // A forwarder that never joined has no label.

@@ -23,7 +23,7 @@ use super::flags::{
 };
 use super::state::LaneState;
 use crate::sync::atomic::AtomicBool;
-use crate::sync::{Arc, Ordering::Relaxed, back_off};
+use crate::sync::{Arc, Backoff, Ordering::Relaxed};
 
 /// Says that the engine is closing or closed. All its producers read this one flag before they write a message.
 ///
@@ -115,7 +115,7 @@ impl LaneState {
     /// flags as they are then.
     #[cold]
     pub(crate) fn wait_until_resumed(&self) -> u32 {
-        let mut attempt = 0_u32;
+        let mut backoff = Backoff::default();
         loop {
             // Relaxed: the barrier before the first check ordered it after the publication. Messages that are taken
             // back are read with Acquire (`final_assigned`).
@@ -124,8 +124,7 @@ impl LaneState {
                 return flags;
             }
             // The deciding thread holds the dispatcher meanwhile. It reads some counters, or passes a barrier.
-            back_off(attempt);
-            attempt = attempt.saturating_add(1);
+            backoff.wait();
         }
     }
 

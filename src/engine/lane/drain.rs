@@ -37,7 +37,15 @@ impl LaneState {
         self.sender.kept.store(tail, Relaxed);
     }
 
+    /// Whether the sender is in a call that waits for the number of its message.
+    #[inline(always)]
+    pub(crate) fn is_stamping(&self) -> bool {
+        // Relaxed: a hint, on which only a pause depends.
+        self.sender.kept.load(Relaxed) != 0
+    }
+
     /// Revokes [`keep_last`](Self::keep_last). True if the receiver has left, and so may have obeyed it.
+    #[inline]
     pub(crate) fn release_last(&self) -> bool {
         // Relaxed: the barrier of `first_flags` orders it, as it orders a publication.
         self.sender.kept.store(0, Relaxed);

@@ -39,7 +39,7 @@ impl<T: Send + 'static> Address<T> {
 
     /// Runs a pass. Returns the sequence number of the last event that the receiver was given.
     pub(crate) fn assign_sent(&self) -> Seq {
-        self.shard.pass_for_try(|| true);
+        self.shard.await_pass(|| true);
         Seq::new(self.endpoint.inbox.last_seq())
     }
 

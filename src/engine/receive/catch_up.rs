@@ -4,7 +4,7 @@ use super::Receiver;
 use super::event_reader::EventReader;
 use super::forms::{Next, Reader};
 use crate::engine::clock::Seq;
-use crate::engine::driver::WaitFor;
+use crate::engine::driver::Policy;
 use crate::engine::error::{RecvError, RecvTimeoutError};
 
 impl<T: Send + 'static> Receiver<T> {
@@ -84,12 +84,11 @@ impl<T: Send + 'static> Receiver<T> {
             return Ok(next);
         }
         // The receivers ahead go on after the engine was closed.
-        let kind = match (events.is_behind(), events.shard.is_follower()) {
-            (true, true) => WaitFor::DependentEvent,
-            (true, false) => WaitFor::DependentSeq(seq.get()),
-            (false, _) => WaitFor::Seq(seq.get()),
+        let policy = match (events.is_behind(), events.shard.is_follower()) {
+            (true, true) => Policy { is_behind: true, ..Policy::EVENT },
+            (is_behind, _) => Policy { is_behind, ..Policy::seq(seq.get()) },
         };
-        let next = waiter.wait(events, kind, None, &mut |events| events.find_up_to(seq));
+        let next = waiter.wait(events, policy, None, &mut |events| events.find_up_to(seq));
         next.map_err(RecvTimeoutError::without_limit)
     }
 }

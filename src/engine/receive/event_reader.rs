@@ -10,9 +10,9 @@ use super::forms::{CallPhase, Next, Reader};
 use super::progress::{Dependencies, LastNotice, Outcome};
 use super::reader::{Look, RunReader};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shard, WaitFor};
+use crate::engine::driver::{Policy, Shard};
 use crate::engine::lane::{MessageRef, Notice};
-use crate::sync::{Arc, LINGER, Mechanism, SPIN_ROUNDS, drop_catching};
+use crate::sync::{Arc, drop_catching};
 
 /// See the module's documentation. What each message needs is next to the first fields of `runs`.
 #[repr(C)]
@@ -413,11 +413,11 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         self.dependencies.as_ref().is_some_and(|dependencies| dependencies.is_behind())
     }
 
-    fn kind_of_plain_wait(&self) -> WaitFor {
-        WaitFor::Message {
+    fn plain_policy(&self) -> Policy {
+        Policy {
             pace: self.runs.pace(),
             is_single: self.waits_for_single_messages(),
-            lingers: self.runs.has_parked(),
+            ..Policy::MESSAGE
         }
     }
 
@@ -438,13 +438,6 @@ impl<T: Send + 'static> Reader for EventReader<T> {
     #[inline]
     fn spin(&mut self) -> bool {
         self.runs.spin_on_lanes()
-    }
-
-    /// A message that comes during a yield waits for its end. The first yields come at once: the sender may need this
-    /// core.
-    fn spins_after(&self, nth_look: u32) -> bool {
-        let lingers = LINGER.is_some() && Mechanism::Lingering.is_on();
-        nth_look > SPIN_ROUNDS + 2 && lingers && self.waits_for_single_messages()
     }
 
     #[inline]

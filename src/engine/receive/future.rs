@@ -13,6 +13,7 @@ use futures_core::stream::FusedStream;
 
 use super::event_reader::EventReader;
 use super::forms::{EventStream, Receiving, WaitGuard, Waiter};
+use super::short_cut::Glance;
 use super::{Event, Receiver};
 use crate::engine::clock::Seq;
 use crate::engine::driver::Caller;
@@ -169,14 +170,14 @@ impl<T: Send + 'static> Receiver<T> {
     #[inline(never)]
     fn poll_other_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
         let Self { waiter, events, .. } = self;
-        if events.runs.has_more() || !events.runs.is_one_by_one() || waiter.budget.is_spent() {
-            self.poll_any(cx)
-        } else if events.runs.has_other_rung() {
-            self.poll_other_single(cx)
-        } else if events.runs.is_current_due() {
-            self.poll_single(cx)
-        } else {
-            self.poll_empty(cx)
+        if !events.runs.is_one_by_one() || waiter.budget.is_spent() {
+            return self.poll_any(cx);
+        }
+        match events.glance() {
+            Glance::InRun => self.poll_any(cx),
+            Glance::OtherLane => self.poll_other_single(cx),
+            Glance::CurrentLane => self.poll_single(cx),
+            Glance::Nowhere => self.poll_empty(cx),
         }
     }
 

@@ -13,14 +13,34 @@ use crate::engine::clock::Seq;
 use crate::engine::driver::spin_while;
 use crate::sync::Mechanism;
 
+/// Where a few loads say that the next message is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Glance {
+    InRun,
+    /// Another lane than the current one may have rung.
+    OtherLane,
+    /// The current lane has it, and it needs its number.
+    CurrentLane,
+    /// Most likely there is none.
+    Nowhere,
+}
+
 impl<T: Send + 'static> EventReader<T> {
-    /// Whether the next message is one of the current lane, and needs its number. The current run is consumed.
+    /// The first question of each plain call that has found no message to move out of its run.
     #[inline(always)]
-    pub(super) fn has_single(&self) -> bool {
-        self.runs.is_current_due() && !self.runs.has_other_rung()
+    pub(super) fn glance(&self) -> Glance {
+        if self.runs.has_more() {
+            Glance::InRun
+        } else if self.runs.has_other_rung() {
+            Glance::OtherLane
+        } else if self.runs.is_current_due() {
+            Glance::CurrentLane
+        } else {
+            Glance::Nowhere
+        }
     }
 
-    /// Takes that message. None if the call needs the look.
+    /// Takes the message of the [current lane](Glance::CurrentLane). None if the call needs the look.
     #[inline(always)]
     pub(super) fn take_single(&mut self) -> Option<(Seq, T)> {
         let Self { runs, dependencies: None, .. } = self else { return None };
@@ -49,14 +69,14 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// If the receiver spins: waits as a loop over `try_recv` does, which is the shortest way to a single message. True
-    /// if it [has one](Self::has_single) then.
+    /// if the current lane has one then.
     #[inline(always)]
     pub(super) fn spin_for_single(&self) -> bool {
         if !self.shard.spins() {
             return false;
         }
         spin_while(|| !self.runs.has_other_rung() && self.is_plainly_empty());
-        self.has_single()
+        self.glance() == Glance::CurrentLane
     }
 
     /// Whether the receiver waits for single messages, and reads the tails of their lanes itself.

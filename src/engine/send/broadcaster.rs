@@ -11,7 +11,7 @@ use super::group::Group;
 use super::permit::Permit;
 use super::sender::Sender;
 use super::writer::Writer;
-use crate::engine::board::Change;
+use crate::engine::board::NewWriter;
 use crate::engine::clock::Seq;
 use crate::engine::error::{
     SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
@@ -107,11 +107,7 @@ impl<T: Send + 'static> Group<T> {
     {
         let lane = Lane::broadcast(self.capacity(), Arc::default(), None);
         let state = lane.state().clone();
-        self.state.add_lane(lane.clone(), None, |members| Change::AddBroadcaster {
-            lane: state,
-            after: predecessor,
-            members,
-        });
+        self.state.add_lane(lane.clone(), NewWriter::Lane { lane: state, after: predecessor });
         let closing = self.shard().global.closing.clone();
         let mut producer = Producer::new(lane, closing).prefaulted_if(self.state.spec.prefaults);
         if self.shard().is_closing() || self.state.is_closed() {

@@ -153,8 +153,11 @@ impl<T: Send + 'static> Stamping<'_, T> {
             }
             writer.shard.sweep_first_messages();
             ready!(writer.poll_push(value, place, wait, cx))?;
-            *is_published = true;
-            writer.notify(writer.publish_for_seq());
+            let stamped = writer.publish_and_stamp();
+            *is_published = stamped.seq.is_none();
+            if let Some(seq) = stamped.notify(&writer.shard, writer.producer.lane().state()) {
+                return Poll::Ready(Ok(seq));
+            }
         }
         let mut decided = SeqDecided::new(&writer.shard, &writer.producer);
         if !decided.look() {

@@ -12,7 +12,7 @@
 use std::task::{Context, Poll};
 
 use crate::engine::driver::{
-    Backpressure, Condition, Numbering, Shard, TaskWait, Unfinished, WaitFor,
+    Backpressure, Condition, Numbering, Pace, Policy, Shard, TaskWait, Unfinished,
 };
 use crate::engine::error::Reason;
 use crate::engine::lane::{
@@ -45,6 +45,7 @@ pub(super) fn closed_reason<T>(producer: &Producer<T>) -> Reason {
 }
 
 /// Has the lane join if the publication that has found these flags was its first. Returns the flags after that.
+#[inline]
 pub(super) fn join_if_new<T: Send + 'static>(
     shard: &Shard,
     producer: &Producer<T>,
@@ -129,7 +130,7 @@ pub(super) fn number_full_lane<T>(shard: &Shard, producer: &Producer<T>) {
     let is_handed_out =
         producer.lane().is_plain() && producer.state().assigned() == producer.tail();
     if !(is_handed_out && shard.may_skip_pass()) {
-        shard.pass_for_try(|| producer.needs_pass());
+        shard.await_pass(|| producer.needs_pass());
     }
 }
 
@@ -185,15 +186,16 @@ pub(super) const LOOKS_FOR_HALF: u32 = 10;
 pub(super) struct FreeSlots<'a, T>(pub(super) &'a mut Producer<T>);
 
 impl<T> FreeSlots<'_, T> {
-    /// See [`WaitFor::FreeSlots`].
+    /// Whether the only receiver has so much to read that it will not wait for a sender that yields.
     fn has_time(&self) -> bool {
         self.0.lane().is_plain() && self.0.capacity() > POLLED_SLOTS_MAX
     }
 }
 
 impl<T> Condition for FreeSlots<'_, T> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::FreeSlots { is_plain: self.0.lane().is_plain(), has_time: self.has_time() }
+    fn policy(&self) -> Policy {
+        let policy = Policy::free_slots(self.0.lane().is_plain());
+        if self.has_time() { Policy { pace: Pace::AfterYield, ..policy } } else { policy }
     }
 
     fn look(&mut self) -> bool {

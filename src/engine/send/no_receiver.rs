@@ -12,7 +12,7 @@ use super::lane_protocol::detect_close;
 use super::members::GroupState;
 use super::sender::Sender;
 use super::writer::Writer;
-use crate::engine::driver::{Condition, Shard, TaskWait, Unfinished, WaitFor};
+use crate::engine::driver::{Condition, Policy, Shard, TaskWait, Unfinished};
 use crate::engine::lane::LaneState;
 use crate::engine::wait::{Deadline, Parker};
 use crate::sync::{Arc, cooperative};
@@ -158,8 +158,8 @@ impl<'a> NoReceiver<'a> {
 }
 
 impl Condition for NoReceiver<'_> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::End
+    fn policy(&self) -> Policy {
+        Policy::PLAIN
     }
 
     fn look(&mut self) -> bool {

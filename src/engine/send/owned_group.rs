@@ -45,7 +45,7 @@ impl<T: Send + 'static> Group<T> {
         self.assign_sent();
         let before = Seq::new(self.shard().clock().now());
         let receiver = self.add_receiver(Some(name.into()), Some(id), options);
-        self.shard().pass_for_try(|| true);
+        self.shard().await_pass(|| true);
         let joined_at = receiver.joined_at().unwrap_or(before);
         (receiver, joined_at)
     }

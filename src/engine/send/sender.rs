@@ -7,7 +7,7 @@ use super::batch_future::SendingBatch;
 use super::future::{Sending, Stamping};
 use super::permit::Permit;
 use super::writer::Writer;
-use crate::engine::board::{Change, Mark, Origin};
+use crate::engine::board::{Change, Mark, NewWriter, Origin, Readers};
 use crate::engine::clock::Seq;
 use crate::engine::driver::Shard;
 use crate::engine::error::{
@@ -72,11 +72,8 @@ impl<T: Send + 'static> Sender<T> {
     pub(crate) fn join(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Result<Self, AddressError> {
         let place = |state| shard.engine.place_lane(state);
         let lane = Lane::placed(endpoint.capacity, endpoint.inbox.clone(), place);
-        let outgoing = endpoint.open_lane(&shard, lane, |lane, key| Change::AddLane {
-            lane,
-            inbox: endpoint.inbox.clone(),
-            key,
-        })?;
+        let outgoing =
+            endpoint.open_lane(&shard, lane, |lane| NewWriter::Lane { lane, after: None })?;
         trace::joined(Participant::Sender(&endpoint.label));
         Ok(Self::new(outgoing, shard, endpoint))
     }
@@ -108,7 +105,8 @@ impl<T: Send + 'static> Sender<T> {
             let outgoing = OutgoingLane::closed(to.endpoint.capacity);
             // The sender is a source all the same, for gates and fences.
             let lane = outgoing.producer.lane().state().clone();
-            to.shard.submit_change(Change::AddClosedLane { lane });
+            let writer = NewWriter::Lane { lane, after: None };
+            to.shard.submit_change(Change::AddWriter { writer, readers: Readers::None });
             Self::new(outgoing, to.shard.clone(), to.endpoint.clone())
         })
     }

@@ -16,7 +16,7 @@ use super::lane_protocol::{
 };
 use crate::engine::board::{Change, Origin};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Condition, LastSeq, Numbering, Shard, WaitFor};
+use crate::engine::driver::{Condition, Deferred, LastSeq, Numbering, Policy, Shard};
 use crate::engine::error::{
     Reason, SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
@@ -130,17 +130,38 @@ impl<T: Send + 'static> Writer<T> {
             pushed => pushed,
         };
         pushed.map_err(|value| self.send_error(value))?;
-        self.notify(self.publish_for_seq());
+        if let Some(seq) =
+            self.publish_and_stamp().notify(&self.shard, self.producer.lane().state())
+        {
+            return Ok(seq);
+        }
         let mut decided = SeqDecided::new(&self.shard, &self.producer);
         // If the engine is closed, there is no outcome.
         self.shard.wait(&mut decided, None).ok();
         self.finish_seq_wait(decided.outcome).0
     }
 
+    /// [Publishes](Self::publish_for_seq) a value, and claims its number if that needs no wait. Runs no user code.
+    ///
+    /// The claim comes before the wake-up, since the receiver may take the sender's core.
+    #[inline]
+    pub(super) fn publish_and_stamp(&self) -> Stamped {
+        let (flags, lane) = (self.publish_for_seq(), self.producer.lane().state());
+        let is_free = lane.has_bell() && !self.shard.live().board().lock.seems_held();
+        let Some(deferred) = is_free.then(|| self.shard.claim_own(lane)).flatten() else {
+            return Stamped { seq: None, flags, deferred: Deferred::default() };
+        };
+        let seq = lane.seq_for_writer(self.producer.tail()).filter(|_| !lane.release_last());
+        // A message with a number needs neither a pass nor the sweeper.
+        let flags = if seq.is_some() && flags != 0 { NEEDS_RING } else { flags };
+        Stamped { seq: seq.map(Seq::new), flags, deferred }
+    }
+
     /// Publishes a value whose sequence number the caller waits for. Returns the flags to [notify](Self::notify) for.
     ///
     /// If the receiver leaves before the value has its number, the receiver keeps the value in the lane, and
     /// [`finish_seq_wait`](Self::finish_seq_wait) takes it back.
+    #[inline]
     pub(crate) fn publish_for_seq(&self) -> u32 {
         self.producer.state().keep_last(self.producer.tail());
         let flags = join_if_new(&self.shard, &self.producer, self.producer.publish());
@@ -153,11 +174,6 @@ impl<T: Send + 'static> Writer<T> {
             self.producer.state().finish_first_message();
         }
         flags & WAKE_FLAGS & !IS_NEW
-    }
-
-    /// Tells the receiver or the dispatcher of a publication that has found these flags.
-    pub(super) fn notify(&self, flags: u32) {
-        self.shard.notify_published(self.producer.lane().state(), flags);
     }
 
     /// Ends the wait for the sequence number of the last value. `outcome` is `None` if the engine is closed.
@@ -247,7 +263,7 @@ impl<T: Send + 'static> Writer<T> {
         }
         let flags = state.complete_flags(flags);
         if flags & !WAKE_FLAGS == 0 {
-            self.notify(flags);
+            self.shard.notify_published(self.producer.lane().state(), flags);
             return Ok(());
         }
         match finish_publish(&self.shard, &mut self.producer, flags, 1).pop() {
@@ -280,8 +296,27 @@ impl<T: Send + 'static> Writer<T> {
     /// Tells the dispatcher that the lane has ended.
     pub(crate) fn announce_end(&self) {
         let lane = self.producer.lane().state().clone();
-        self.shard.submit_change(Change::EndLane { lane });
+        self.shard.submit_change(Change::EndSource { source: Origin::Lane(lane) });
         self.shard.note_end();
+    }
+}
+
+/// A value that was published for its sequence number. The receiver has yet to learn of it.
+#[must_use = "other threads rely on it"]
+pub(super) struct Stamped {
+    /// None if the caller has to wait until that [is decided](SeqDecided).
+    pub(super) seq: Option<Seq>,
+    pub(super) flags: u32,
+    pub(super) deferred: Deferred,
+}
+
+impl Stamped {
+    /// Wakes the receiver and the waiters for the clock. Returns the number.
+    #[inline]
+    pub(super) fn notify(self, shard: &Shard, lane: &Arc<LaneState>) -> Option<Seq> {
+        shard.notify_published(lane, self.flags);
+        shard.run_deferred(self.deferred);
+        self.seq
     }
 }
 
@@ -315,8 +350,8 @@ impl<'a> SeqDecided<'a> {
 }
 
 impl Condition for SeqDecided<'_> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::OwnSeq
+    fn policy(&self) -> Policy {
+        Policy::OWN_SEQ
     }
 
     fn look(&mut self) -> bool {

@@ -1,27 +1,45 @@
 //! The wait for a change of a slot: a new state, its end, or the drop of its last reader.
 
 use std::future::poll_fn;
+use std::task::Poll;
 
 use super::SlotInner;
-use crate::engine::driver::{Condition, TaskWait, WaitFor};
+use crate::engine::board::{Global, Listening, Notify};
+use crate::engine::driver::{Condition, Passes, Policy, pass_barrier};
 use crate::engine::error::WaitError;
-use crate::engine::wait::{Notify, Parker};
+use crate::engine::wait::Parker;
 use crate::sync::Arc;
+
+/// In the default drive, the publisher claims the number of its state itself.
+const POLICY: Policy = Policy { passes: Passes::UnlessSharded, ..Policy::PLAIN };
 
 impl<T, W, H> SlotInner<T, W, H> {
     /// Waits, as a task among the waiters `changed`, until `check` has a result. Fails if the engine is closed.
-    pub(crate) async fn wait_for(
+    ///
+    /// The list has the task's own waker, so the task needs neither a parker nor the runner.
+    pub(crate) fn wait_for(
         &self,
-        changed: &Notify,
-        check: impl FnMut() -> Option<Result<(), WaitError>>,
-    ) -> Result<(), WaitError> {
-        let (mut changed, mut task_wait) = (Changed::new(changed, check), TaskWait::default());
-        let waited = poll_fn(|cx| match changed.look() {
-            true => Ok(()).into(),
-            false => self.shard.poll(&mut changed, &mut task_wait, cx),
-        });
-        waited.await.map_err(|_| WaitError)?;
-        changed.found.unwrap_or(Err(WaitError))
+        changed: &Arc<Notify>,
+        mut check: impl FnMut() -> Option<Result<(), WaitError>>,
+    ) -> impl Future<Output = Result<(), WaitError>> {
+        let mut place = None::<Listening<'_>>;
+        poll_fn(move |cx| {
+            if let Some(found) = check() {
+                return Poll::Ready(found);
+            }
+            // Another request would call the hook of a manual drive, which may wake this very task.
+            if place.as_ref().is_some_and(|place| place.will_wake(cx.waker())) {
+                return Poll::Pending;
+            }
+            place.replace(changed.add(cx.waker().clone(), &self.shard.global));
+            pass_barrier(POLICY, false);
+            if !self.shard.is_sharded() {
+                self.shard.request_pass();
+            }
+            // First the end of the engine, then the state, which is final then.
+            let end = self.shard.is_poisoned().then_some(Err(WaitError));
+            check().or(end).map_or(Poll::Pending, Poll::Ready)
+        })
     }
 }
 
@@ -29,22 +47,23 @@ impl<T, W, H> SlotInner<T, W, H> {
 ///
 /// The publisher, or the pass that assigns the state's number, publishes the change and wakes the slot's waiters.
 pub(super) struct Changed<'a, F> {
-    waiters: &'a Notify,
+    waiters: &'a Arc<Notify>,
+    global: &'a Arc<Global>,
     check: F,
     pub(super) found: Option<Result<(), WaitError>>,
-    /// The parker that `waiters` may have. Dropping the condition removes it.
-    announced: Option<Arc<Parker>>,
+    place: Option<Listening<'a>>,
 }
 
 impl<'a, F> Changed<'a, F> {
-    pub(super) fn new(waiters: &'a Notify, check: F) -> Self {
-        Self { waiters, check, found: None, announced: None }
+    pub(super) fn new<T>(slot: &'a SlotInner<T>, check: F) -> Self {
+        let waiters = &slot.handles.changed;
+        Self { waiters, global: &slot.shard.global, check, found: None, place: None }
     }
 }
 
 impl<F: FnMut() -> Option<Result<(), WaitError>>> Condition for Changed<'_, F> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::SlotChange
+    fn policy(&self) -> Policy {
+        POLICY
     }
 
     fn look(&mut self) -> bool {
@@ -53,13 +72,7 @@ impl<F: FnMut() -> Option<Result<(), WaitError>>> Condition for Changed<'_, F> {
     }
 
     fn announce(&mut self, parker: &Arc<Parker>) -> bool {
-        self.waiters.add(self.announced.get_or_insert_with(|| parker.clone()));
+        self.place = Some(self.waiters.add(parker.waker(), self.global));
         false
-    }
-}
-
-impl<F> Drop for Changed<'_, F> {
-    fn drop(&mut self) {
-        self.announced.iter().for_each(|parker| self.waiters.remove(parker));
     }
 }

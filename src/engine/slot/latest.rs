@@ -67,10 +67,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
     /// Costs one load if this handle has read that state already. [`get`](Self::get) reads by `&self`.
     #[inline]
     pub fn read(&mut self) -> Option<&Snapshot<T>> {
-        let is_current = |state: &Snapshot<T>| self.slot.versions.is_head(state);
-        if !self.current.as_ref().is_some_and(is_current) {
-            self.refresh();
-        }
+        self.slot.refresh(&mut self.current);
         self.current.as_ref()
     }
 
@@ -116,7 +113,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn is_closed(&self) -> bool {
-        self.has_final_state() || self.slot.shard.is_poisoned()
+        self.slot.has_final_state() || self.slot.shard.is_poisoned()
     }
 
     /// Waits until the clock has reached `seq`, and returns the newest state.
@@ -215,13 +212,8 @@ impl<T: Send + Sync + 'static> Latest<T> {
     pub async fn changed(&mut self) -> Result<&Snapshot<T>, WaitError> {
         let mut budget = ThreadBudget::default();
         poll_fn(|cx| budget.poll_proceed(cx)).await;
-        let found = match self.check() {
-            Some(found) => found,
-            None => {
-                let slot = self.slot.clone();
-                slot.wait_for(&slot.handles.changed, || self.check()).await
-            }
-        };
+        let Self { slot, current } = self;
+        let found = slot.wait_for(&slot.handles.changed, || slot.check(current)).await;
         budget.spend();
         found?;
         self.current.as_ref().ok_or(WaitError)
@@ -310,10 +302,10 @@ impl<T: Send + Sync + 'static> Latest<T> {
     }
 
     fn wait(&mut self, deadline: Option<Deadline>) -> Result<&Snapshot<T>, WaitTimeoutError> {
-        let mut found = self.check();
+        let Self { slot, current } = self;
+        let mut found = slot.check(current);
         if found.is_none() {
-            let slot = self.slot.clone();
-            let mut changed = Changed::new(&slot.handles.changed, || self.check());
+            let mut changed = Changed::new(slot, || slot.check(current));
             slot.shard.wait(&mut changed, deadline)?;
             found = changed.found;
         }
@@ -322,33 +314,32 @@ impl<T: Send + Sync + 'static> Latest<T> {
             _ => Err(WaitTimeoutError::Closed),
         }
     }
+}
 
-    /// Returns whether there is a new state, or an error if there never will be one. None if the caller has to wait.
-    fn check(&mut self) -> Option<Result<(), WaitError>> {
+impl<T> SlotInner<T> {
+    /// Reads a state that is newer than `current`, or fails if there never will be one. None if the caller has to wait.
+    #[inline]
+    fn check(&self, current: &mut Option<Snapshot<T>>) -> Option<Result<(), WaitError>> {
         let is_over = self.has_final_state();
-        if self.refresh() {
-            Some(Ok(()))
-        } else if is_over {
-            Some(Err(WaitError))
-        } else {
-            None
-        }
+        if self.refresh(current) { Some(Ok(())) } else { is_over.then_some(Err(WaitError)) }
     }
 
     /// Whether no publisher is left, and no state waits for its number. Then the next read finds the final state.
     fn has_final_state(&self) -> bool {
         // In this order: once the slot is closed, the list has the last version.
-        self.slot.is_closed() && !self.slot.versions.has_pending(self.slot.shard.clock())
+        self.is_closed() && !self.versions.has_pending(self.shard.clock())
     }
 
-    /// Reads the newest state. True if this handle has not read it before.
-    fn refresh(&mut self) -> bool {
-        let newest = self.slot.newest();
-        let is_newer = newest.as_ref().is_some_and(|newest| newest.seq() > self.seen());
-        if is_newer {
-            self.current = newest;
+    /// Replaces `current` with a newer state. False if there is none.
+    #[inline]
+    fn refresh(&self, current: &mut Option<Snapshot<T>>) -> bool {
+        if current.as_ref().is_some_and(|state| self.versions.is_head(state)) {
+            return false;
         }
-        is_newer
+        let seen = current.as_ref().map_or(Seq::ZERO, Snapshot::seq);
+        let Some(newer) = self.newest().filter(|newest| newest.seq() > seen) else { return false };
+        *current = Some(newer);
+        true
     }
 }
 
@@ -363,7 +354,7 @@ impl<T: Send + Sync + 'static> Drop for Latest<T> {
         let Handles { readers, changed, .. } = &self.slot.handles;
         // Relaxed: the lock of the waiters orders it for a publisher that waits for this.
         if readers.fetch_sub(1, Relaxed) == 1 {
-            changed.wake();
+            changed.wake_all();
         }
     }
 }

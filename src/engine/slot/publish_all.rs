@@ -16,12 +16,11 @@ use super::publication::Publication;
 use super::publisher::Publisher;
 use super::retired::PanicPayload;
 use super::versions_writer::Withdrawable;
-use crate::engine::board::Mark;
+use crate::engine::board::{Mark, Notify};
 use crate::engine::clock::{Seq, Withdrawal};
 use crate::engine::driver::Shard;
 use crate::engine::error::PublishReason;
 use crate::engine::event::Ticket;
-use crate::engine::wait::Notify;
 use crate::sync::{Arc, drop_catching, resume_panic};
 
 /// A publisher with a staged state, to be passed to [`publish_all`].

@@ -8,12 +8,12 @@ use super::changed::Changed;
 use super::publication::Publication;
 use super::version::{SeqOrMark, Version};
 use super::versions_writer::{VersionListGuard, Withdrawable};
-use crate::engine::board::Mark;
+use crate::engine::board::{Mark, Notify};
 use crate::engine::clock::{ClockCell, Seq, Withdrawal};
 use crate::engine::driver::{Deferred, Unfinished};
 use crate::engine::error::{PublishError, PublishReason};
 use crate::engine::event::Ticket;
-use crate::engine::wait::{Deadline, Notify};
+use crate::engine::wait::Deadline;
 use crate::sync::{Arc, cooperative, drop_catching};
 
 /// Publishes states into a [`Slot`](crate::Slot), one after the other.
@@ -224,7 +224,7 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     /// Blocks the thread until then. In a task, use [`closed`](Self::closed).
     pub fn wait_closed(&self, timeout: Duration) -> bool {
         let check = || self.is_closed().then_some(Ok(()));
-        let mut closed = Changed::new(&self.slot.handles.changed, check);
+        let mut closed = Changed::new(&self.slot, check);
         self.slot.shard.wait(&mut closed, Deadline::after(timeout)) != Err(Unfinished::Timeout)
     }
 }

@@ -43,6 +43,7 @@ const RETIRED: u8 = 2;
 
 /// See the module's documentation.
 #[expect(missing_debug_implementations, reason = "for the engine and its models")]
+#[derive(Default)]
 #[repr(C)]
 pub struct CombiningLock<C> {
     word: AtomicU8,

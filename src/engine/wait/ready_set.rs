@@ -42,6 +42,7 @@ const LANES_MAX: usize = WIDTH * WIDTH * WIDTH;
 
 /// See the module's documentation.
 #[expect(missing_debug_implementations, reason = "for the engine and its models")]
+#[derive(Default)]
 pub struct ReadySet {
     root: AtomicU64,
     /// Allocated when the first lane can become idle. Most shards have too few lanes for that.
@@ -52,12 +53,6 @@ struct Group {
     word: AtomicU64,
     /// Allocated when the first lane of the group joins.
     leaves: OnceBox<[AtomicU64; WIDTH]>,
-}
-
-impl Default for ReadySet {
-    fn default() -> Self {
-        Self { root: AtomicU64::new(0), groups: OnceBox::new() }
-    }
 }
 
 impl ReadySet {

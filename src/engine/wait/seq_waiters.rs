@@ -123,14 +123,13 @@ impl SeqWaiters {
     }
 
     fn insert(&self, alarm: Alarm, seq: u64) -> WaiterId {
-        let try_lock = |_| {
+        let try_lock = |attempt| {
             self.list.try_lock().or_else(|| {
-                sync::pause();
+                sync::back_off(attempt);
                 None
             })
         };
         let Some(mut list) = (0..LIST_POLLS).find_map(try_lock) else {
-            sync::give_way();
             alarm.ring();
             return WaiterId::ABSENT;
         };

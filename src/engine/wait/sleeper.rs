@@ -17,7 +17,7 @@
 
 use super::deadline::Deadline;
 use crate::sync::atomic::AtomicU32;
-use crate::sync::{Futex, Ordering::Relaxed};
+use crate::sync::{Futex, Ordering::Relaxed, note_wake_up};
 
 /// The states are two bits, so that one operation takes each of them to its successor.
 const NOT_WOKEN: u32 = 1;
@@ -81,6 +81,7 @@ impl Sleeper {
         let word = self.word.fetch_and(!NOT_WOKEN, ord!("sleeper.wake", Release));
         if word & NEEDS_SYSTEM_CALL != 0 {
             self.futex.wake(&self.word);
+            note_wake_up();
             let park = word & !STATE;
             // Relaxed, both: this only spares later wakers the system call.
             self.word.compare_exchange(park | WAKING, park | AWAKE, Relaxed, Relaxed).ok();

@@ -144,6 +144,15 @@ impl<T> Drop for Stack<T> {
 }
 
 impl<T> Taken<T> {
+    /// Returns the values, without taking them.
+    pub(crate) fn values(&self) -> impl Iterator<Item = &T> {
+        // SAFETY: this owns all linked nodes, and is borrowed for as long as the references live.
+        let node_at = |node: *mut Node<T>| unsafe { node.as_ref() };
+        // SAFETY: as above, so no thread writes the link.
+        let next = move |node: &&Node<T>| node_at(node.next.with(|link| unsafe { *link }));
+        std::iter::successors(node_at(self.first), next).map(|node| &node.value)
+    }
+
     /// Returns the next value with its node, for a caller that uses the memory again.
     pub(crate) fn next_node(&mut self) -> Option<Box<Node<T>>> {
         let node = NonNull::new(self.first)?;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::pool::WorkerHandle;
 use super::presence::Listener;
 use super::subscription::{Phase, Subscription};
 use crate::node::peers::Peer;
+use crate::sync::Mutex;
 use crate::{Address, Progress, Receiver, Seq};
 
 /// Subscribes at another node. It keeps the subscriber's receiver open.

@@ -6,8 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::Topic;
 use super::feed::{Retained, Slow};
 use super::loss::Undeliverable;
@@ -21,6 +19,7 @@ use crate::node::codec::{AnyEncoding, Codec, Encoding, Message};
 use crate::node::core::Core;
 use crate::node::identity::is_name;
 use crate::node::registry::AnyTopic;
+use crate::sync::Mutex;
 
 /// The default of the largest message.
 const MESSAGE_MAX: usize = 1 << 20;

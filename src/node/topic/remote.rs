@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
 use quinn::SendStream;
 use tokio::sync::{mpsc, oneshot};
 
@@ -14,6 +13,7 @@ use crate::engine::Backlog;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
 use crate::node::wire::{LinkEnd, Reader, Subscribe};
+use crate::sync::Mutex;
 
 pub(super) struct Remote {
     pub(super) peer: Arc<Peer>,

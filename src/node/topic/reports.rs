@@ -5,10 +5,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
 
 use crate::node::link::Packer;
-use crate::sync::drop_catching;
+use crate::sync::{Mutex, drop_catching};
 use crate::{Address, Engine, Receiver, Sender, TrySendError};
 
 /// How many values a lane holds. Another lane follows a full one.

@@ -14,12 +14,12 @@ use crate::object::cell::{Numbering, Written};
 use crate::object::descriptor::ObjectDescriptor;
 use crate::object::error::Denial;
 use crate::object::state::ObjectState;
-use crate::sync::{Budget, block_on, give_way};
+use crate::sync::{Budget, block_on, step_aside};
 use crate::{RecvTimeoutError, Snapshot};
 
 /// A stream that has passed over so many states has an exposer that writes without pause.
 const OUTPACED: u64 = 4;
-/// Such a stream yields its processor so often before it parks. Each wake-up would cost the exposer a system call.
+/// Such a stream yields its task so often before it parks. Each wake-up would cost the exposer a system call.
 const YIELDS: u8 = 8;
 
 /// Yields the newest state of an object, whenever the state or its freshness has changed.
@@ -30,7 +30,7 @@ const YIELDS: u8 = 8;
 /// The stream ends with its contract, or with the object if the contract is for a tag. It yields a last state before,
 /// if it has not read that one.
 ///
-/// A stream that cannot keep up with its exposer yields its task and its thread a few times before it parks.
+/// A stream that cannot keep up with its exposer yields its task a few times before it parks.
 ///
 /// ```
 /// # use {futures_util::StreamExt, mainspring::object::*};
@@ -245,7 +245,7 @@ impl Stream for ObjectStateStream {
             && self.written.as_ref().is_some_and(|it| self.leased.cell.is_last(it));
         if yields {
             self.yields -= 1;
-            give_way();
+            step_aside();
             cx.waker().wake_by_ref();
             return self.budget.record(Poll::Pending);
         }

@@ -5,6 +5,7 @@
 //! - [`budget`]: makes a busy task yield to its executor
 //! - [`block`]: waits for a future on a thread, in real time in every build
 //! - `waiting`: the public result of a node or an exchange, for a thread or a task
+//! - [`wake_ups`]: wakers that are collected under a lock, and woken after it
 
 mod block;
 mod budget;
@@ -16,9 +17,11 @@ mod tokio_budget;
 mod tokio_budget;
 #[cfg(any(feature = "net", feature = "websocket"))]
 mod waiting;
+mod wake_ups;
 
 pub(crate) use block::{Awaitable, block_on, block_on_timeout};
 pub(crate) use budget::{Budget, ThreadBudget, cooperative};
 pub(crate) use tokio_budget::unconstrained;
 #[cfg(any(feature = "net", feature = "websocket"))]
 pub use waiting::Waiting;
+pub(crate) use wake_ups::WakeUps;

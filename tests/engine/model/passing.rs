@@ -63,12 +63,17 @@ impl World {
         let passes = parts::passes(engine).expect("no other thread uses the engine");
         let short_ways = parts::short_ways(engine);
         let is_short = std::mem::replace(&mut self.short_ways, short_ways) < short_ways;
+        let had_reservation =
+            std::mem::replace(&mut self.has_reservation, parts::has_reservation(engine));
         let may_reserve = std::mem::take(&mut self.may_reserve) && !self.is_manual;
         if passes == self.passes {
             let claimed = if self.is_manual { 0 } else { self.marks_with_new_numbers() };
             self.seen += claimed;
             if is_short {
-                assert!(self.now() > self.seen, "the fast path has claimed no number");
+                assert!(
+                    self.now() > self.seen || had_reservation,
+                    "the fast path had nothing to do"
+                );
                 self.seen = self.now();
             }
             if may_reserve {

@@ -21,6 +21,7 @@ pub(crate) struct World {
     pub(crate) passes: u64,
     /// How often receivers had taken the fast path when the model last looked.
     pub(crate) short_ways: u64,
+    pub(crate) has_reservation: bool,
     /// Since the last look, a sender has found its lane full, has asked for a number, or was dropped.
     pub(crate) may_reserve: bool,
     /// Whether only the schedule runs passes.
@@ -146,6 +147,7 @@ impl World {
             history,
             passes: 0,
             short_ways: 0,
+            has_reservation: false,
             may_reserve: false,
             is_manual: !setup.callers,
             seen: setup.start,

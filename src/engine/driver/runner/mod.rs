@@ -18,7 +18,7 @@
 //!
 //! In reading order:
 //!
-//! - [`Condition`] here, and [`kind`]: what a waiter waits for, and what follows from that.
+//! - [`Condition`] here, and [`policy`]: what a waiter waits for, and what follows from that.
 //! - [`parking`]: the parking steps, which threads and tasks share.
 //! - [`backpressure`]: the count and the trace of a sender's wait.
 //! - [`thread`], [`task`]: how a thread waits, and how a task does.
@@ -26,19 +26,18 @@
 //! - [`spinning`]: how a thread waits at an end that spins.
 
 mod backpressure;
-mod kind;
 mod parking;
+mod policy;
 mod spinning;
 mod task;
 mod thread;
 mod watcher;
 
 pub(crate) use backpressure::Backpressure;
-pub(crate) use kind::{Pace, WaitFor};
-pub(crate) use parking::reach_publishers;
+pub(crate) use parking::{pass_barrier, reach_publishers};
+pub(crate) use policy::{OnClock, Pace, Passes, Policy};
 pub(crate) use spinning::spin_while;
 pub(crate) use task::TaskWait;
-pub(crate) use thread::{pause_after, spin_until};
 
 use std::task::{Context, Poll};
 
@@ -53,8 +52,8 @@ use crate::sync::Arc;
 /// The comment of each condition names the component that publishes it, and the component that wakes the waiter. A
 /// condition whose look has a result keeps that for its caller.
 pub(crate) trait Condition {
-    /// The kind of this wait. It stays the same during one call of the runner.
-    fn kind(&self) -> WaitFor;
+    /// What the runner has to do for this wait. It stays the same during one call of the runner.
+    fn policy(&self) -> Policy;
 
     /// Whether the wait is over. The runner does not look again after true.
     fn look(&mut self) -> bool;
@@ -175,7 +174,7 @@ impl Shard {
     ) -> Poll<Result<(), Unfinished>> {
         match form {
             Form::Try => {
-                self.pass_for_try(|| condition.backpressure().is_none_or(|it| it.needs_pass()));
+                self.await_pass(|| condition.backpressure().is_none_or(|it| it.needs_pass()));
                 Poll::Ready(if condition.look() { Ok(()) } else { Err(Unfinished::Timeout) })
             }
             Form::Thread(deadline) => Poll::Ready(self.wait(condition, deadline)),

@@ -2,7 +2,7 @@
 
 use std::task::Waker;
 
-use super::{Caller, Condition, Numbering, Unfinished, WaitFor};
+use super::{Caller, Condition, Numbering, OnClock, Passes, Policy, Unfinished};
 use crate::engine::driver::Shard;
 use crate::engine::wait::{Parker, WaiterId};
 use crate::sync::Arc;
@@ -18,41 +18,43 @@ impl Shard {
         &self,
         condition: &mut dyn Condition,
         caller: Caller,
-        kind: WaitFor,
+        policy: Policy,
         parker: &Arc<Parker>,
         clock_id: &mut Option<WaiterId>,
     ) -> Option<Result<(), Unfinished>> {
-        let is_on_clock = self.register_for_clock(clock_id, parker, condition, kind);
-        pass_barrier(kind, condition.announce(parker));
-        let skips_pass = caller == Caller::Task && self.task_skips_passes(kind);
+        let is_on_clock = policy.on_clock != OnClock::Nothing
+            && self.register_for_clock(clock_id, parker, condition, policy);
+        pass_barrier(policy, condition.announce(parker));
+
         // The statistics count each park as a request, also if the waiter has needed no pass.
         match condition.numbering() {
-            _ if skips_pass => {}
+            _ if policy.passes == Passes::Never => {}
+            _ if caller == Caller::Task && self.task_skips_passes(policy) => {}
             Numbering::OwnLane(lane) => {
                 self.board.requests.add(1);
                 self.reserve_own(lane);
             }
-            _ if kind.is_locked() || kind.passes_in_look() || kind == WaitFor::End => {}
+            _ if policy.is_locked => {}
             _ => {
-                if self.is_pass_worthwhile(condition, kind) {
+                if self.is_pass_worthwhile(condition, policy) {
                     self.request_pass();
                 } else {
                     self.board.requests.add(1);
                 }
                 // The timer of a watch may have woken this waiter for a sweep.
-                if !self.sweep_for(kind) && is_on_clock && !self.global.watch.is_off() {
+                if !self.sweep_for(policy) && is_on_clock && !self.global.watch.is_off() {
                     self.sweep_for_waiter();
                 }
             }
         }
-        self.look_for_the_last_time(condition, kind)
+        self.look_for_the_last_time(condition, policy)
     }
 
     /// Parks a waker that does the waiter's work itself, on the thread that wakes it. The caller then requests a pass,
     /// if it needs one, and looks once more. `is_heavy` is the result of its [announcement](Condition::announce).
-    pub(crate) fn park_waker(parker: &Parker, waker: Waker, kind: WaitFor, is_heavy: bool) {
+    pub(crate) fn park_waker(parker: &Parker, waker: Waker, policy: Policy, is_heavy: bool) {
         parker.renew_waker(waker);
-        pass_barrier(kind, is_heavy);
+        pass_barrier(policy, is_heavy);
     }
 
     /// Drops the waker that [`park_waker`](Self::park_waker) or a forgotten future has left at a parker.
@@ -65,61 +67,47 @@ impl Shard {
     pub(super) fn look_for_the_last_time(
         &self,
         condition: &mut dyn Condition,
-        kind: WaitFor,
+        policy: Policy,
     ) -> Option<Result<(), Unfinished>> {
         if condition.look() {
             return Some(Ok(()));
         }
-        if kind.outlasts_engine() || !self.is_poisoned() {
+        if policy.outlasts_engine || !self.is_poisoned() {
             return None;
         }
         // Once more, for what was published between the first look and the end of the engine.
         if condition.look() {
             return Some(Ok(()));
         }
-        let waits_on = kind.is_dependent() && self.global.is_closing();
+        let waits_on = policy.is_behind && self.global.is_closing();
         (!waits_on).then_some(Err(Unfinished::Poisoned))
     }
 
-    /// Registers the waiter with the clock, if it waits for the clock or for the engine's end. True for the clock.
+    /// Registers the waiter with the clock. False if only the end of the engine or of a stage wakes it there.
     #[inline]
     fn register_for_clock(
         &self,
         id: &mut Option<WaiterId>,
         parker: &Arc<Parker>,
         condition: &mut dyn Condition,
-        kind: WaitFor,
+        policy: Policy,
     ) -> bool {
         // A waiter that was woken by something else is still registered.
         self.unregister_from_clock(id);
-        let seq = match kind {
-            WaitFor::Message { .. }
-            | WaitFor::FreeSlots { .. }
-            | WaitFor::Turn
-            | WaitFor::Mark
-            | WaitFor::Outcome
-            | WaitFor::Pass
-            | WaitFor::OwnSeq
-            | WaitFor::End => return false,
-            WaitFor::Event | WaitFor::DependentEvent | WaitFor::Work => ANY_MOVE,
-            WaitFor::Drain if condition.needs_clock() => ANY_MOVE,
-            _ if kind.is_dependent() && condition.needs_clock() => ANY_MOVE,
-            WaitFor::Seq(_) if condition.is_held_by_receiver(parker) => THE_END,
-            WaitFor::Seq(seq) | WaitFor::DependentSeq(seq) if seq > self.keep_handed_out() => seq,
-            // These wait for something else than the clock. But the engine may close, or a stage may end.
-            WaitFor::Seq(_)
-            | WaitFor::DependentSeq(_)
-            | WaitFor::DependentMessage
-            | WaitFor::Answer
-            | WaitFor::Drain
-            | WaitFor::SlotChange => THE_END,
+        let may_need_clock = policy.is_behind || policy.on_clock == OnClock::End;
+        let seq = match policy.on_clock {
+            OnClock::AnyMove => ANY_MOVE,
+            _ if may_need_clock && condition.needs_clock() => ANY_MOVE,
+            OnClock::Seq(_) if condition.is_held_by_receiver(parker) => THE_END,
+            OnClock::Seq(seq) if seq > self.keep_handed_out() => seq,
+            _ => THE_END,
         };
 
         if seq != THE_END {
             self.global.note_clock_waiter(seq);
         }
         let waiters = &self.global.clock_waiters;
-        let is_receiver = kind == WaitFor::Event || kind.is_dependent();
+        let is_receiver = policy.on_clock == OnClock::AnyMove || policy.is_behind;
         *id = Some(if is_receiver {
             waiters.add_receiver(parker, seq)
         } else {
@@ -138,46 +126,38 @@ impl Shard {
 
     /// Whether a task or a waker runs no passes in its wait. The receiver that ends the wait numbers the messages of
     /// all its senders at once.
-    pub(crate) fn task_skips_passes(&self, kind: WaitFor) -> bool {
-        kind.is_left_to_receiver() && self.is_sharded()
+    pub(crate) fn task_skips_passes(&self, policy: Policy) -> bool {
+        policy.passes == Passes::ForThreads && self.is_sharded()
     }
 
     /// Whether a waiter has a pass run before it looks. A receiver has its own messages numbered without one.
     #[inline]
-    pub(super) fn is_pass_worthwhile(&self, condition: &mut dyn Condition, kind: WaitFor) -> bool {
-        if kind.is_for_own_lanes() && self.is_sharded() {
-            return condition.needs_pass();
+    pub(super) fn is_pass_worthwhile(&self, condition: &mut dyn Condition, policy: Policy) -> bool {
+        match policy.passes {
+            Passes::Never => false,
+            Passes::UnlessSharded => !self.is_sharded(),
+            Passes::IfNeeded if self.is_sharded() => condition.needs_pass(),
+            _ => matches!(condition.numbering(), Numbering::Passes),
         }
-        matches!(condition.numbering(), Numbering::Passes)
     }
 
-    /// Has messages numbered for a waiter that will look again before it parks. Leaves a held shard alone.
-    pub(super) fn try_numbering(&self, condition: &mut dyn Condition, kind: WaitFor) {
-        if self.is_pass_worthwhile(condition, kind) {
-            self.try_pass_for(kind);
-        } else if kind == WaitFor::OwnSeq
-            && let Numbering::OwnLane(lane) = condition.numbering()
-        {
+    /// Has messages numbered for a waiter that will look again before it parks. Leaves a held shard alone. Returns
+    /// whether a pass was worthwhile.
+    #[inline]
+    pub(super) fn try_numbering(&self, condition: &mut dyn Condition, policy: Policy) -> bool {
+        let wants_number = policy.passes == Passes::BesideThread;
+        let is_worthwhile = self.is_pass_worthwhile(condition, policy);
+        if is_worthwhile && (wants_number || !self.has_dispatcher_thread()) {
+            self.try_pass();
+        } else if wants_number && let Numbering::OwnLane(lane) = condition.numbering() {
             self.try_reserve_own(lane);
         }
-    }
-
-    /// Runs a pass for a waiter, if the drive allows that.
-    pub(crate) fn try_pass_for(&self, kind: WaitFor) {
-        match kind {
-            WaitFor::Answer | WaitFor::End => {}
-            // The thread that serves the queue has the messages numbered.
-            WaitFor::Outcome if self.is_sharded() => {}
-            kind if kind.passes_in_look() => {}
-            kind if kind.runs_passes_beside_thread() => self.try_pass_beside_thread(),
-            _ => self.try_pass(),
-        }
+        is_worthwhile
     }
 
     /// Has the messages of other shards numbered, for a waiter that needs the clock to move. True if it is one.
-    pub(super) fn sweep_for(&self, kind: WaitFor) -> bool {
-        let needs_clock =
-            matches!(kind, WaitFor::Event | WaitFor::DependentEvent) || self.is_beyond_clock(kind);
+    pub(super) fn sweep_for(&self, policy: Policy) -> bool {
+        let needs_clock = policy.on_clock == OnClock::AnyMove || self.is_beyond_clock(policy);
         if needs_clock {
             self.sweep_for_waiter();
         }
@@ -185,16 +165,17 @@ impl Shard {
     }
 
     /// Whether the waiter needs a number that the clock has not reached.
-    pub(super) fn is_beyond_clock(&self, kind: WaitFor) -> bool {
-        kind.awaited_seq().is_some_and(|seq| seq > self.clock().now())
+    pub(super) fn is_beyond_clock(&self, policy: Policy) -> bool {
+        matches!(policy.on_clock, OnClock::Seq(seq) if seq > self.clock().now())
     }
 }
 
 /// Passes the barrier between the announcement of a waiter and its last look.
-fn pass_barrier(kind: WaitFor, is_heavy: bool) {
+#[inline]
+pub(crate) fn pass_barrier(policy: Policy, is_heavy: bool) {
     if is_heavy {
         reach_publishers();
-    } else if !kind.is_locked() {
+    } else if !policy.is_locked {
         // Pairs with the fences of all publishers.
         fence!("wait.fence", SeqCst);
     }

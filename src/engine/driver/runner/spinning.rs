@@ -2,7 +2,7 @@
 //!
 //! It announces nothing, so no publisher has to wake it, and no barrier is needed. It neither yields nor sweeps.
 
-use super::{Condition, Numbering, Unfinished, WaitFor};
+use super::{Condition, Pace, Passes, Policy, Unfinished};
 use crate::engine::driver::Shard;
 use crate::engine::wait::Deadline;
 use crate::sync::{SLOT_PAUSES, pause};
@@ -26,16 +26,16 @@ impl Shard {
         condition: &mut dyn Condition,
         deadline: Option<Deadline>,
     ) -> Result<(), Unfinished> {
-        let kind = condition.kind();
+        let policy = condition.policy();
         condition.backpressure().inspect(|full| full.count_stall());
         // Each look of a sender takes a cache line that its receiver writes for each message.
-        let pauses = if matches!(kind, WaitFor::FreeSlots { .. }) { SLOT_PAUSES } else { 1 };
+        let waits_for_slots = condition.backpressure().is_some() && policy.pace != Pace::AtOnce;
+        let pauses = if waits_for_slots { SLOT_PAUSES } else { 1 };
         let mut looks = 0_u32;
         loop {
-            if !matches!(condition.numbering(), Numbering::Passes) {
-                self.try_numbering(condition, kind);
-            } else if condition.needs_pass() {
-                self.try_pass_for(kind);
+            let is_asked_anyway = policy.passes == Passes::IfNeeded;
+            if is_asked_anyway || condition.needs_pass() || policy == Policy::OWN_SEQ {
+                self.try_numbering(condition, policy);
             }
             looks = looks.saturating_add(1);
             if condition.look_while_spinning(looks) {
@@ -43,7 +43,7 @@ impl Shard {
             }
             let is_late = deadline.is_some_and(Deadline::has_passed);
             if (is_late || self.is_poisoned())
-                && let Some(result) = self.look_for_the_last_time(condition, kind)
+                && let Some(result) = self.look_for_the_last_time(condition, policy)
             {
                 return result;
             }

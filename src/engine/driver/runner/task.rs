@@ -2,7 +2,8 @@
 //!
 //! A task takes the same steps as a thread, spread over several polls. A [`TaskWait`] keeps how far
 //! the task has come. Instead of yielding its thread, the task asks its executor once to be polled again,
-//! behind the executor's other tasks. After that it registers its waker.
+//! behind the executor's other tasks. After that it registers its waker. A receiver whose yield was in vain leaves out
+//! the next few.
 //!
 //! **A short cut.** A receiver that waits for single messages parks by
 //! [`park_without_pass`](Shard::park_without_pass), since each of its senders rings already. If all tasks run on one
@@ -14,7 +15,7 @@
 use std::task::{Context, Poll, ready};
 
 use super::backpressure::BackpressureTrace;
-use super::{Caller, Condition, Unfinished, WaitFor};
+use super::{Caller, Condition, OnClock, Policy, Unfinished};
 use crate::engine::driver::Shard;
 use crate::engine::trace;
 use crate::engine::wait::{Parker, WaiterId};
@@ -28,9 +29,14 @@ const MANY_THREADS: usize = usize::MAX;
 pub(crate) struct TaskWait {
     /// How often the task has asked to be polled again, or [`PARKED`].
     stage: u32,
+    /// So many further waits park without a yield, since the last one was in vain.
+    yields_to_skip: u8,
     /// Where the task has parked, if it has.
     registration: Option<Registration>,
 }
+
+/// After a yield that has brought no message, a task leaves out so many.
+const YIELDS_SKIPPED: u8 = 15;
 
 /// The last stage.
 const PARKED: u32 = u32::MAX;
@@ -89,8 +95,8 @@ impl Shard {
         condition: &impl Condition,
         task_wait: &mut TaskWait,
     ) -> bool {
-        let kind = condition.kind();
-        let is_plain = kind.is_locked() && self.task_skips_passes(kind) && !trace::traces_waits();
+        let policy = condition.policy();
+        let is_plain = policy.is_locked && self.task_skips_passes(policy) && !trace::traces_waits();
         if is_plain && task_wait.stage == 0 {
             task_wait.stage = 1;
             condition.backpressure().inspect(|full| full.count_stall());
@@ -160,25 +166,31 @@ impl Shard {
         task_wait: &mut TaskWait,
         cx: &Context<'_>,
     ) -> Poll<Result<(), Unfinished>> {
-        let (kind, stage) = (condition.kind(), task_wait.stage);
+        let (policy, stage) = (condition.policy(), task_wait.stage);
         if stage == 0 {
             condition.backpressure().inspect(|full| full.count_stall());
         }
 
-        if !self.task_skips_passes(kind) {
-            self.try_numbering(condition, kind);
-        }
+        // A receiver that has just looked, and parks at once, looks only after it has registered.
+        let has_tried = !self.task_skips_passes(policy) && self.try_numbering(condition, policy);
+        let looks = has_tried || stage > 0 || task_wait.yields_to_skip == 0;
         let mut look = || match stage {
             PARKED => condition.look(),
             yields => condition.look_while_spinning(yields + 1),
         };
-        let sweeps = stage == 0 && kind != WaitFor::DependentEvent;
-        if look() || sweeps && self.sweep_for(kind) && look() {
+        let sweeps = stage == 0 && !(policy.is_behind && policy.on_clock == OnClock::AnyMove);
+        if looks && look() || sweeps && self.sweep_for(policy) && look() {
             return Poll::Ready(Ok(()));
         }
-        if stage < self.yields_before_parking(kind) && self.may_poll_again() {
+        if stage < TASK_YIELDS && task_wait.yields_to_skip == 0 && self.may_yield(policy) {
             task_wait.ask_again(cx);
             return Poll::Pending;
+        }
+        if stage != PARKED {
+            // With several threads, one yield says little about the next.
+            let was_vain = stage > 0 && policy == Policy::MESSAGE && !self.has_many_threads();
+            task_wait.yields_to_skip =
+                if was_vain { YIELDS_SKIPPED } else { task_wait.yields_to_skip.saturating_sub(1) };
         }
 
         let Registration { parker, clock_id, trace, .. } =
@@ -187,21 +199,17 @@ impl Shard {
             *trace = BackpressureTrace::begin(condition).map(Box::new);
         }
         parker.register_waker(cx.waker().clone());
-        let is_asked = stage == PARKED && self.is_task_asked(kind);
-        let result = self.take_parking_steps(condition, Caller::Task, kind, parker, clock_id);
+        let is_asked = stage == PARKED && self.is_task_asked(policy);
+        let result = self.take_parking_steps(condition, Caller::Task, policy, parker, clock_id);
         if result.is_none() && is_asked {
             self.watch_for_task();
         }
         result.map_or(Poll::Pending, Poll::Ready)
     }
 
-    /// How often a task asks to be polled again.
-    fn yields_before_parking(&self, kind: WaitFor) -> u32 {
-        match kind {
-            WaitFor::Message { is_single: true, .. } if self.has_many_threads() => 0,
-            kind if kind.is_locked() => 0,
-            _ => TASK_YIELDS,
-        }
+    /// Whether a task with this policy asks to be polled again before it parks.
+    fn may_yield(&self, policy: Policy) -> bool {
+        !(policy.is_locked || policy.is_single && self.has_many_threads()) && self.may_poll_again()
     }
 
     /// Whether another poll can find something without a wake-up. Not with manual passes, or if no pass can run.

@@ -10,7 +10,7 @@
 use std::sync::Weak;
 use std::task::Wake;
 
-use super::WaitFor;
+use super::Policy;
 use crate::engine::board::Global;
 use crate::engine::driver::Shard;
 use crate::engine::wait::Deadline;
@@ -53,9 +53,9 @@ pub(super) struct Watcher<'a> {
 
 impl<'a> Watcher<'a> {
     /// Begins, continues or ends the watch of a thread that was woken, and has to park again.
-    pub(super) fn update(watcher: Option<Self>, shard: &'a Shard, kind: WaitFor) -> Option<Self> {
+    pub(super) fn update(watcher: Option<Self>, shard: &'a Shard, policy: Policy) -> Option<Self> {
         let global = &shard.global;
-        if !shard.is_beyond_clock(kind) {
+        if !shard.is_beyond_clock(policy) {
             return None;
         }
         let Some(mut watcher) = watcher else {
@@ -82,8 +82,8 @@ impl Drop for Watcher<'_> {
 
 impl Shard {
     /// Whether a task that was woken was asked to watch.
-    pub(super) fn is_task_asked(&self, kind: WaitFor) -> bool {
-        HAS_TIMER && self.is_beyond_clock(kind) && self.global.watch.take_request()
+    pub(super) fn is_task_asked(&self, policy: Policy) -> bool {
+        HAS_TIMER && self.is_beyond_clock(policy) && self.global.watch.take_request()
     }
 
     /// Has the timer thread watch for a task that was asked to, and has parked again.

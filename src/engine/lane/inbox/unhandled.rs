@@ -7,6 +7,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use slab::Slab;
+
 use super::Inbox;
 use crate::engine::clock::Seq;
 use crate::engine::wait::Parker;
@@ -24,7 +26,7 @@ struct Notes {
     /// The number of the last message that has become a job.
     last_job: u64,
     /// The unfinished jobs, each with the threads and tasks that wait for it.
-    open: BTreeMap<u64, Vec<Arc<Parker>>>,
+    open: BTreeMap<u64, Slab<Arc<Parker>>>,
     lost: LostRanges,
 }
 
@@ -37,7 +39,7 @@ impl Unhandled {
     pub(crate) fn open(&self, seq: u64) {
         let mut notes = self.0.lock();
         notes.last_job = seq;
-        notes.open.insert(seq, Vec::new());
+        notes.open.insert(seq, Slab::new());
     }
 
     /// Whether a shared receiver has taken each of its messages up to this number out of its lane.
@@ -48,7 +50,7 @@ impl Unhandled {
     /// A job is handled, unless it has ended before. Wakes its waiters.
     pub(crate) fn finish(&self, seq: u64) {
         let waiters = self.0.lock().open.remove(&seq);
-        waiters.iter().flatten().for_each(|parker| parker.wake());
+        waiters.iter().flatten().for_each(|(_, parker)| parker.wake());
     }
 
     /// A job is lost, unless it has ended before. Wakes its waiters.
@@ -57,7 +59,7 @@ impl Unhandled {
         let Some(waiters) = notes.open.remove(&seq) else { return };
         notes.lost.add(seq..=seq);
         drop(notes);
-        waiters.iter().for_each(|parker| parker.wake());
+        waiters.iter().for_each(|(_, parker)| parker.wake());
     }
 
     /// The receiver is dropped, with the jobs that no worker has taken.
@@ -79,17 +81,14 @@ impl Unhandled {
         self.0.lock().lost.first_around(seq)
     }
 
-    /// Has the end of an open job wake `parker`. A last look has to follow.
-    pub(crate) fn add_waiter(&self, seq: u64, parker: &Arc<Parker>) {
-        if let Some(waiters) = self.0.lock().open.get_mut(&seq) {
-            waiters.push(parker.clone());
-        }
+    /// Has the end of an open job wake `parker`. A last look has to follow. Returns the waiter's key.
+    pub(crate) fn add_waiter(&self, seq: u64, parker: &Arc<Parker>) -> Option<usize> {
+        Some(self.0.lock().open.get_mut(&seq)?.insert(parker.clone()))
     }
 
-    pub(crate) fn remove_waiter(&self, seq: u64, parker: &Arc<Parker>) {
-        if let Some(waiters) = self.0.lock().open.get_mut(&seq) {
-            waiters.retain(|waiter| !Arc::ptr_eq(waiter, parker));
-        }
+    /// Returns the waiter, which the caller drops outside the lock.
+    pub(crate) fn remove_waiter(&self, seq: u64, key: usize) -> Option<Arc<Parker>> {
+        self.0.lock().open.get_mut(&seq)?.try_remove(key)
     }
 }
 

@@ -83,6 +83,7 @@ pub(crate) struct LaneState {
 }
 
 /// The words that a sender writes and reads for each message.
+#[derive(Default)]
 #[repr(align(64))]
 pub(super) struct SenderLine {
     /// How many messages were published since the lane began, and `ENDED`. Written by the sender.
@@ -132,13 +133,7 @@ impl LaneState {
     /// Makes the state of an empty lane. It has `NEEDS_PASS`: the receiver can be parked, and does not know the lane.
     pub(crate) fn new(parker: Arc<Parker>) -> Self {
         Self {
-            sender: SenderLine {
-                tail: AtomicU64::new(0),
-                flags: AtomicU32::new(NEEDS_PASS),
-                kept: AtomicU64::new(0),
-                advanced_to: AtomicU64::new(0),
-                bell: OnceLock::new(),
-            },
+            sender: SenderLine { flags: AtomicU32::new(NEEDS_PASS), ..SenderLine::default() },
             parker,
             id: AtomicU32::new(UNKNOWN),
             is_listed: AtomicBool::new(false),
@@ -231,6 +226,7 @@ impl LaneState {
     }
 
     /// Returns the sequence number of the last message before `tail`, if it has one.
+    #[inline]
     pub(crate) fn seq_of_last(&self, tail: u64) -> Option<u64> {
         // Acquire: pairs with `set_assigned`: `last_seq` belongs to this message or a later one. There is no later one,
         // since the only sender waits here.

@@ -17,7 +17,7 @@ use super::LaneState;
 use crate::engine::clock::{ClockCell, RangeCell, SeqState};
 use crate::engine::wait::{CombiningGuard, CombiningLock, Node, Stack, Taken};
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Count, Ordering::Relaxed, SPARE_RESERVATIONS};
+use crate::sync::{Arc, Count, FURTHER_CELLS, Ordering, Ordering::Relaxed, SPARE_RESERVATIONS};
 
 /// The numbers for the messages of one source from the position `start` on, and before `end`.
 #[derive(Debug, Default)]
@@ -27,6 +27,8 @@ pub(crate) struct Reservation {
     /// The time of the claim, or 0 without timestamps.
     pub(crate) at: u64,
     pub(crate) numbers: RangeCell,
+    /// A cell for each message from `end` on. The writer claims them in order, until one of these claims fails.
+    pub(crate) further: Box<[RangeCell]>,
 }
 
 /// A reservation, as the list of a shard has it.
@@ -37,8 +39,6 @@ pub(crate) struct ListedReservation {
     pub(crate) lane: Option<Arc<LaneState>>,
     /// The id of any other source.
     pub(crate) id: u32,
-    /// The last number, once the holder of the shard knows it.
-    pub(crate) last: Option<u64>,
     pub(crate) owner: SpareOwner,
 }
 
@@ -59,6 +59,7 @@ pub(crate) type ReservationNode = Box<Node<ListedReservation>>;
 pub(crate) type ShownNode = Box<Node<Option<Arc<Reservation>>>>;
 
 /// See the module's documentation.
+#[derive(Default)]
 pub(super) struct LaneReservations {
     /// Numbers were reserved up to this position.
     end: AtomicU64,
@@ -79,19 +80,10 @@ pub(crate) struct Reserver {
     /// The sweeper's last reservation, until its claim is decided.
     rival: Option<Arc<Reservation>>,
     spares: Taken<ListedReservation>,
-}
-
-impl Default for LaneReservations {
-    fn default() -> Self {
-        Self {
-            end: AtomicU64::new(0),
-            last_seq: AtomicU64::new(0),
-            first_at: Count::default(),
-            swept: Stack::default(),
-            returned: Stack::default(),
-            writer: CombiningLock::new(Reserver::default()),
-        }
-    }
+    /// The writer's last reservation, if that has further cells, and the position of the message for the next one.
+    pub(crate) open: Option<(Arc<Reservation>, u64)>,
+    /// The writer has run out of spares for single messages.
+    was_ahead: bool,
 }
 
 impl LaneState {
@@ -121,6 +113,7 @@ impl LaneState {
     }
 
     /// Returns the number of the last message before `tail`, if it has one. Only with a bell does a reservation count.
+    #[inline]
     pub(crate) fn seq_for_writer(&self, tail: u64) -> Option<u64> {
         let is_reserved = || self.has_bell() && self.numbered() >= tail;
         // Relaxed: `numbered` has acquired it. If that has found the message assigned, the second look does, too.
@@ -131,14 +124,21 @@ impl LaneState {
 
     /// Notes that a reservation has got the numbers up to `last`. Several threads can note the same one.
     pub(crate) fn note_reserved(&self, reservation: &Reservation, last: u64) {
-        let LaneReservations { end, last_seq, first_at, .. } = &self.reserved;
         if reservation.at > 0 && reservation.start == self.assigned_relaxed() {
-            first_at.raise(reservation.at);
+            self.reserved.first_at.raise(reservation.at);
         }
         // Relaxed: released below.
-        last_seq.fetch_max(last, Relaxed);
-        // Release: pairs with `numbered`.
-        end.fetch_max(reservation.end, ord!("lane.reserved.publish", Release));
+        self.reserved.last_seq.fetch_max(last, Relaxed);
+        self.reserved.end.fetch_max(reservation.end, publishing());
+    }
+
+    /// Notes that the writer has claimed the number `last` for the message before the position `end`. It holds its
+    /// lock, so no other thread can note a later one.
+    #[inline]
+    pub(crate) fn note_own(&self, end: u64, last: u64) {
+        // Relaxed: released below.
+        self.reserved.last_seq.store(last, Relaxed);
+        self.reserved.end.store(end, publishing());
     }
 
     /// With timestamps: when the oldest message got its number that is reserved, and not handed out.
@@ -169,6 +169,7 @@ impl LaneState {
     }
 
     /// Takes all that was shown, and returns the last.
+    #[inline]
     fn take_shown(&self, give_back: impl Fn(ShownNode)) -> Option<Arc<Reservation>> {
         let (mut shown, mut last) = (self.reserved.swept.take(), None);
         while let Some(mut node) = shown.next_node() {
@@ -182,6 +183,7 @@ impl LaneState {
 
     /// Takes the writer's lock, and cancels the sweeper's claim. None if a clone has the lock, and reserves once more.
     /// `give_back` gets the memory by which that was shown.
+    #[inline]
     pub(crate) fn lock_reserver(
         &self,
         give_back: impl Fn(ShownNode),
@@ -216,8 +218,16 @@ impl LaneState {
     }
 }
 
+/// Returns the ordering with which a reserved position is noted.
+#[inline(always)]
+fn publishing() -> Ordering {
+    // Release: pairs with `numbered`.
+    ord!("lane.reserved.publish", Release)
+}
+
 impl Reserver {
     /// Notes the numbers of the rival, if it has got them. False while it still can.
+    #[inline]
     pub(crate) fn look_up_rival(&self, lane: &LaneState, clock: &ClockCell) -> bool {
         let Some(rival) = &self.rival else { return true };
         let state = rival.numbers.get(clock);
@@ -233,34 +243,43 @@ impl Reserver {
     }
 
     /// Returns memory for a reservation of this lane.
-    pub(crate) fn take_spare(&mut self, lane: &LaneState) -> ReservationNode {
-        let refill = |spares: &mut Taken<_>| {
-            *spares = lane.reserved.returned.take();
-            spares.next_node()
-        };
-        let new =
-            || Node::new(ListedReservation { owner: SpareOwner::Writer, ..Default::default() });
-        self.spares.next_node().or_else(|| refill(&mut self.spares)).unwrap_or_else(new)
+    ///
+    /// If the writer has to allocate that, it is ahead of its receiver. From then on, each reservation that `may_grow`
+    /// has further cells.
+    pub(crate) fn take_spare(&mut self, lane: &LaneState, may_grow: bool) -> ReservationNode {
+        let mut node = self.spares.next_node().unwrap_or_else(|| {
+            self.spares = lane.reserved.returned.take();
+            self.spares.next_node().unwrap_or_else(|| {
+                self.was_ahead |= may_grow;
+                Node::new(ListedReservation { owner: SpareOwner::Writer, ..Default::default() })
+            })
+        });
+        let ListedReservation { reservation, owner, .. } = &mut node.value;
+        if self.was_ahead
+            && may_grow
+            && *owner == SpareOwner::Writer
+            && reservation.further.is_empty()
+        {
+            let further = (0..FURTHER_CELLS).map(|_| RangeCell::default()).collect();
+            *reservation = Arc::new(Reservation { further, ..Default::default() });
+        }
+        node
     }
 }
 
 impl ListedReservation {
     /// Puts a reservation into this memory. Returns the claimer's reference to it.
-    pub(crate) fn fill(&mut self, reservation: Reservation) -> Arc<Reservation> {
+    #[inline]
+    pub(crate) fn fill(&mut self, start: u64, end: u64, at: u64) -> Arc<Reservation> {
+        let new = |further| Reservation { start, end, at, numbers: RangeCell::default(), further };
         match Arc::get_mut(&mut self.reservation) {
-            Some(place) => *place = reservation,
-            None => self.reservation = Arc::new(reservation),
+            Some(place) => {
+                place.further.fill_with(RangeCell::default);
+                *place = new(std::mem::take(&mut place.further));
+            }
+            None => self.reservation = Arc::new(new(Box::default())),
         }
-        self.last = None;
         self.reservation.clone()
-    }
-
-    /// Whether the numbers directly follow those of `before`, for the same source and time. Then both are one run.
-    pub(crate) fn continues(&self, before: &Self) -> bool {
-        let Reservation { start, end, at, .. } = *self.reservation;
-        before.last.is_some_and(|last| self.last == Some(last + (end - start)))
-            && at == before.reservation.at
-            && self.source_id() == before.source_id()
     }
 
     /// Returns the dispatcher's id of the source. The reservation's claim has begun.

@@ -25,7 +25,7 @@ impl Endpoint {
     /// Has the inbox closed, if the last sender has left that pass to the receiver.
     pub(in crate::engine::receive) fn close_if_due(&self, shard: &Shard) {
         if self.inbox.sources.have_ended() && !self.inbox.is_closed() {
-            shard.pass_for_try(|| true);
+            shard.await_pass(|| true);
         }
     }
 
@@ -78,7 +78,7 @@ impl Endpoint {
                 shard.submit_change(Change::RetireTarget { log: log.clone(), lane: state });
             } else if shard.is_follower() {
                 state.end(state.published().0);
-                shard.submit_change(Change::EndLane { lane: state });
+                shard.submit_change(Change::EndSource { source: Origin::Lane(state) });
             } else {
                 shard.post_join_for_receiver(lane.clone());
                 senders.push(Origin::Lane(state));
@@ -99,7 +99,7 @@ impl Endpoint {
 
         if shard.is_follower() {
             // The member gets what can be committed now.
-            shard.pass_for_try(|| true);
+            shard.await_pass(|| true);
         }
         self.stop_stage_after_sent(shard);
         groups.iter().for_each(|group| _ = group.leave(self));

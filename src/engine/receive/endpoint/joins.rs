@@ -3,27 +3,31 @@
 use super::Endpoint;
 use super::incoming::IncomingLane;
 use super::table::Update;
-use crate::engine::board::Change;
+use crate::engine::board::{Change, NewWriter, Readers};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
 use crate::engine::lane::{ClosingFlag, LANES_MAX, Lane, LaneState, Producer};
 use crate::sync::Arc;
 
 impl Endpoint {
-    /// Adds a lane to this receiver. Unless it gets a bell, this announces it by the change that `joining` makes.
+    /// Adds a lane to this receiver. Unless it gets a bell, this submits the change that announces it.
     pub(crate) fn open_lane<T: Send + 'static>(
         &self,
         shard: &Shard,
         lane: Arc<Lane<T>>,
-        joining: impl FnOnce(Arc<LaneState>, u32) -> Change,
+        writer: impl FnOnce(Arc<LaneState>) -> NewWriter,
     ) -> Result<OutgoingLane<T>, AddressError> {
         let (state, is_first) = (lane.state(), self.generation() == 0);
         state.receiver_label.set(&self.label);
         let bell_in = (shard.is_sharded() && lane.is_plain()).then_some(shard);
         let key = self.insert_lane(IncomingLane { lane: lane.clone(), cursor: None }, bell_in)?;
+        let joining = || Change::AddWriter {
+            writer: writer(state.clone()),
+            readers: Readers::One { inbox: self.inbox.clone(), key },
+        };
         if state.has_bell() {
             self.prepare_lane(shard, &lane, is_first);
-        } else if !shard.submit_join(joining(state.clone(), key), &self.inbox) {
+        } else if !shard.submit_join(joining(), &self.inbox) {
             self.remove_lane(key);
             return Err(AddressError::Closed);
         }

@@ -262,6 +262,7 @@ impl Endpoint {
     }
 
     /// A message of a shared receiver has reached a caller. Calls of this do not overlap.
+    #[inline]
     pub(super) fn pass_on(&self) {
         // Relaxed, both: a count, which the lock of the work queue orders.
         self.passed_on.store(self.passed_on.load(Relaxed) + 1, Relaxed);
@@ -363,7 +364,7 @@ impl Endpoint {
     pub(super) fn len(&self, shard: &Shard) -> usize {
         let is_joining = self.table.lock().lanes.iter().any(|(_, incoming)| incoming.is_joining());
         if is_joining {
-            shard.pass_for_try(|| true);
+            shard.await_pass(|| true);
         }
         self.depth() as usize
     }

@@ -14,10 +14,10 @@
 use std::any::Any;
 
 use super::{Endpoint, IncomingLane, TableState};
-use crate::engine::driver::{Condition, Shard, WaitFor};
+use crate::engine::driver::{Condition, OnClock, Policy, Shard};
 use crate::engine::receive::progress::ProgressCell;
 use crate::engine::wait::{Parker, WaiterId};
-use crate::sync::{Arc, Ordering::Relaxed, back_off};
+use crate::sync::{Arc, Ordering::Relaxed, back_off_while};
 
 impl Endpoint {
     /// Returns the receivers of an engine. Some may have been dropped.
@@ -77,11 +77,7 @@ impl Endpoint {
 
     /// If the receiver is being dropped, waits until it has counted its unread messages. It needs no shard for that.
     pub(crate) fn wait_until_discards_counted(&self) {
-        let mut attempt = 0_u32;
-        while self.table.lock().is_counting_discards() {
-            back_off(attempt);
-            attempt = attempt.saturating_add(1);
-        }
+        back_off_while(|| self.table.lock().is_counting_discards());
     }
 }
 
@@ -118,8 +114,9 @@ pub(crate) struct Remainder {
 }
 
 impl Condition for Remainder {
-    fn kind(&self) -> WaitFor {
-        WaitFor::Drain
+    fn policy(&self) -> Policy {
+        // The look runs the passes.
+        Policy { on_clock: OnClock::End, outlasts_engine: true, ..Policy::PLAIN }
     }
 
     fn look(&mut self) -> bool {

@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use super::incoming::IncomingLane;
 use crate::engine::receive::progress::ProgressCell;
 use crate::engine::wait::{Node, Stack};
-use crate::sync::{Arc, Guard, Mutex, lock_yielding, shrink_table};
+use crate::sync::{Arc, Guard, Mutex, lock_without_parking, shrink_table};
 
 /// See the module's documentation.
 #[derive(Default)]
@@ -64,7 +64,7 @@ pub(super) struct TableGuard<'a> {
 
 impl Table {
     pub(super) fn lock(&self) -> TableGuard<'_> {
-        self.with_updates(lock_yielding(&self.state))
+        self.with_updates(lock_without_parking(&self.state))
     }
 
     pub(super) fn try_lock(&self) -> Option<TableGuard<'_>> {

@@ -26,10 +26,10 @@ pub(super) use task::{EventStream, Receiving, WaitGuard};
 use super::progress::Dependencies;
 use super::reader::Look;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Condition, Shard, TaskWait, WaitFor};
+use crate::engine::driver::{Caller, Condition, OnClock, Policy, Shard, TaskWait};
 use crate::engine::lane::Notice;
 use crate::engine::wait::Parker;
-use crate::sync::{Arc, Budget};
+use crate::sync::{Arc, Budget, SPIN_ROUNDS};
 
 /// Finds and takes the events of a receiver, or of a merge.
 pub(super) trait Reader {
@@ -68,7 +68,9 @@ pub(super) trait Reader {
     fn is_behind(&self) -> bool;
 
     /// How the reader waits for a message that depends on nothing but its own lanes.
-    fn kind_of_plain_wait(&self) -> WaitFor;
+    fn plain_policy(&self) -> Policy {
+        Policy::MESSAGE
+    }
 
     /// Has the senders wake the reader, which is about to park. True if a heavy barrier has to follow.
     fn request_wakeups(&mut self) -> bool;
@@ -108,11 +110,6 @@ pub(super) trait Reader {
 
     /// Spins on the lanes for a moment. True if there may be something to find.
     fn spin(&mut self) -> bool {
-        false
-    }
-
-    /// Whether a thread spins again after this look of its wait.
-    fn spins_after(&self, _nth_look: u32) -> bool {
         false
     }
 
@@ -180,20 +177,20 @@ impl Waiter {
 }
 
 /// How a reader has to wait for a message.
-fn kind_of_message_wait(reader: &impl Reader, shard: &Shard) -> WaitFor {
+fn message_policy(reader: &impl Reader, shard: &Shard) -> Policy {
     // In a follower, any idle forwarder can hold back a message, even one with another receiver.
     if shard.is_follower() {
-        kind_of_event_wait(reader)
+        event_policy(reader)
     } else if reader.is_behind() {
-        WaitFor::DependentMessage
+        Policy { on_clock: OnClock::End, is_behind: true, ..Policy::MESSAGE }
     } else {
-        reader.kind_of_plain_wait()
+        reader.plain_policy()
     }
 }
 
 /// How a reader has to wait for an event.
-fn kind_of_event_wait(reader: &impl Reader) -> WaitFor {
-    if reader.is_behind() { WaitFor::DependentEvent } else { WaitFor::Event }
+fn event_policy(reader: &impl Reader) -> Policy {
+    Policy { is_behind: reader.is_behind(), ..Policy::EVENT }
 }
 
 /// `find` has found what comes next for a reader.
@@ -203,7 +200,7 @@ fn kind_of_event_wait(reader: &impl Reader) -> WaitFor {
 struct Found<'a, R> {
     reader: &'a mut R,
     find: &'a mut dyn FnMut(&mut R) -> Option<Next>,
-    kind: WaitFor,
+    policy: Policy,
     caller: Caller,
     parker: &'a Arc<Parker>,
     /// What the last look has found. The end, if the engine has ended before that.
@@ -218,14 +215,14 @@ impl<'a, R> Found<'a, R> {
     fn new(
         reader: &'a mut R,
         find: &'a mut dyn FnMut(&mut R) -> Option<Next>,
-        kind: WaitFor,
+        policy: Policy,
         caller: Caller,
         parker: &'a Arc<Parker>,
     ) -> Self {
         Self {
             reader,
             find,
-            kind,
+            policy,
             caller,
             parker,
             next: Next::Closed,
@@ -236,8 +233,8 @@ impl<'a, R> Found<'a, R> {
 }
 
 impl<R: Reader> Condition for Found<'_, R> {
-    fn kind(&self) -> WaitFor {
-        self.kind
+    fn policy(&self) -> Policy {
+        self.policy
     }
 
     fn look(&mut self) -> bool {
@@ -257,9 +254,10 @@ impl<R: Reader> Condition for Found<'_, R> {
     }
 
     fn look_while_spinning(&mut self, nth: u32) -> bool {
-        let may_spin =
-            self.caller == Caller::Thread && matches!(self.kind, WaitFor::Message { .. });
-        self.look() || may_spin && self.reader.spins_after(nth) && self.reader.spin() && self.look()
+        // A message that comes during a yield waits for its end. The first yields come at once: the sender may need
+        // this core.
+        let may_spin = self.caller == Caller::Thread && self.policy.is_single;
+        self.look() || may_spin && nth > SPIN_ROUNDS + 2 && self.reader.spin() && self.look()
     }
 
     fn needs_pass(&mut self) -> bool {

@@ -7,11 +7,9 @@ use std::task::{Context, Poll, ready};
 use futures_core::Stream;
 use futures_core::stream::FusedStream;
 
-use super::{
-    CallPhase, Event, Found, Next, Reader, Waiter, kind_of_event_wait, kind_of_message_wait,
-};
+use super::{CallPhase, Event, Found, Next, Reader, Waiter, event_policy, message_policy};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, WaitFor};
+use crate::engine::driver::{Caller, Policy};
 use crate::engine::error::RecvError;
 use crate::engine::receive::reader::Look;
 
@@ -46,13 +44,9 @@ impl<'a, S: Receiving> WaitGuard<'a, S> {
             let ready = reader.find_ready().then_some(Next::Message);
             let found = match ready.or_else(|| reader.find_event()) {
                 Some(next) => Poll::Ready(next),
-                None => waiter.poll(
-                    reader,
-                    kind_of_event_wait(reader),
-                    None,
-                    cx,
-                    &mut Reader::find_event,
-                ),
+                None => {
+                    waiter.poll(reader, event_policy(reader), None, cx, &mut Reader::find_event)
+                }
             };
             let next = ready!(waiter.budget.record(found));
             waiter.task_wait.finish();
@@ -184,15 +178,15 @@ impl Waiter {
         cx: &Context<'_>,
     ) -> Poll<Result<(), RecvError>> {
         let Some(shard) = &self.shard else { return Poll::Ready(Err(RecvError::Closed)) };
-        let kind = kind_of_message_wait(reader, shard);
-        self.poll(reader, kind, Some(look), cx, &mut R::find_message).map(Next::expect_message)
+        let policy = message_policy(reader, shard);
+        self.poll(reader, policy, Some(look), cx, &mut R::find_message).map(Next::expect_message)
     }
 
     /// Is ready when `find` finds what comes next.
     fn poll<R: Reader>(
         &mut self,
         reader: &mut R,
-        kind: WaitFor,
+        policy: Policy,
         first_look: Option<Look>,
         cx: &Context<'_>,
         find: &mut dyn FnMut(&mut R) -> Option<Next>,
@@ -200,7 +194,7 @@ impl Waiter {
         let Self { shard: Some(shard), parker, task_wait, .. } = self else {
             return Poll::Ready(Next::Closed);
         };
-        let mut found = Found::new(reader, find, kind, Caller::Task, parker);
+        let mut found = Found::new(reader, find, policy, Caller::Task, parker);
         found.first_look = first_look;
         shard.poll(&mut found, task_wait, cx).map(|_| found.next)
     }

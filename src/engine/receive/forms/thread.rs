@@ -1,10 +1,8 @@
 //! The forms of receiving for threads: blocking, with a time limit, and `try_`.
 
-use super::{
-    CallPhase, Event, Found, Next, Reader, Waiter, kind_of_event_wait, kind_of_message_wait,
-};
+use super::{CallPhase, Event, Found, Next, Reader, Waiter, event_policy, message_policy};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Unfinished, WaitFor};
+use crate::engine::driver::{Caller, Policy, Unfinished};
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
 use crate::engine::receive::reader::Look;
 use crate::engine::wait::Deadline;
@@ -88,9 +86,7 @@ impl Waiter {
             });
             let next = match found {
                 Some(next) => next,
-                None => {
-                    self.wait(reader, kind_of_event_wait(reader), deadline, &mut R::find_event)?
-                }
+                None => self.wait(reader, event_policy(reader), deadline, &mut R::find_event)?,
             };
             if let Some(event) = reader.take_event(next) {
                 return event.ok_or(RecvTimeoutError::Closed);
@@ -159,7 +155,7 @@ impl Waiter {
         reader: &mut R,
         find: impl Fn(&mut R) -> Option<Next>,
     ) -> Option<Next> {
-        self.shard.as_ref()?.pass_for_try(|| reader.needs_pass());
+        self.shard.as_ref()?.await_pass(|| reader.needs_pass());
         reader.note(CallPhase::HasRunPass);
         find(reader)
     }
@@ -188,20 +184,20 @@ impl Waiter {
             return Ok(next.expect_message()?);
         }
         let Some(shard) = &self.shard else { return Err(RecvTimeoutError::Closed) };
-        let kind = kind_of_message_wait(reader, shard);
-        Ok(self.wait(reader, kind, deadline, &mut R::find_message)?.expect_message()?)
+        let policy = message_policy(reader, shard);
+        Ok(self.wait(reader, policy, deadline, &mut R::find_message)?.expect_message()?)
     }
 
     /// Blocks the thread until `find` finds what comes next.
     pub(in crate::engine::receive) fn wait<R: Reader>(
         &self,
         reader: &mut R,
-        kind: WaitFor,
+        policy: Policy,
         deadline: Option<Deadline>,
         find: &mut dyn FnMut(&mut R) -> Option<Next>,
     ) -> Result<Next, RecvTimeoutError> {
         let Self { shard: Some(shard), parker, .. } = self else { return Ok(Next::Closed) };
-        let mut found = Found::new(reader, find, kind, Caller::Thread, parker);
+        let mut found = Found::new(reader, find, policy, Caller::Thread, parker);
         match shard.wait(&mut found, deadline) {
             Ok(()) | Err(Unfinished::Poisoned) => Ok(found.next),
             Err(Unfinished::Timeout) => Err(RecvTimeoutError::Timeout),

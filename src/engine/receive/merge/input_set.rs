@@ -168,7 +168,7 @@ impl<M: 'static> InputSet<M> {
         }
         if rings {
             // Each later pass knows the relays. The fence of this one pairs with that of a sender which rings.
-            shard.pass_for_try(|| true);
+            shard.await_pass(|| true);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::input_set::{InputSet, Selection};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Pace, Shard, WaitFor};
+use crate::engine::driver::{Caller, Shard};
 use crate::engine::lane::Notice;
 use crate::engine::receive::forms::{Next, Reader};
 use crate::engine::receive::progress::Dependencies;
@@ -167,10 +167,6 @@ impl<M: 'static> Reader for MergeReader<M> {
 
     fn is_behind(&self) -> bool {
         self.inputs.is_behind()
-    }
-
-    fn kind_of_plain_wait(&self) -> WaitFor {
-        WaitFor::Message { pace: Pace::AtOnce, is_single: false, lingers: true }
     }
 
     fn request_wakeups(&mut self) -> bool {

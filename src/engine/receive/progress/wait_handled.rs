@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::{Progress, ReceiverProgress, Until};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Condition, Shard, TaskWait, Unfinished, WaitFor};
+use crate::engine::driver::{Condition, Policy, Shard, TaskWait, Unfinished};
 use crate::engine::error::{HandledError, HandledTimeoutError};
 use crate::engine::lane::Unhandled;
 use crate::engine::wait::{Deadline, Parker};
@@ -149,7 +149,7 @@ impl Progress {
         let seq = seq.get();
         self.receivers.iter().filter_map(move |receiver| {
             let unhandled = receiver.cell.inbox.unhandled().filter(|it| it.is_open(seq))?;
-            Some((&receiver.shard, JobEnded { unhandled, seq, parker: None }))
+            Some((&receiver.shard, JobEnded { unhandled, seq, key: None }))
         })
     }
 
@@ -204,12 +204,12 @@ struct JobEnded<'a> {
     unhandled: &'a Unhandled,
     seq: u64,
     /// Set while the job has this waiter. Dropping the condition removes it.
-    parker: Option<Arc<Parker>>,
+    key: Option<usize>,
 }
 
 impl Condition for JobEnded<'_> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::Answer
+    fn policy(&self) -> Policy {
+        Policy::ANSWER
     }
 
     fn look(&mut self) -> bool {
@@ -218,13 +218,13 @@ impl Condition for JobEnded<'_> {
 
     fn announce(&mut self, parker: &Arc<Parker>) -> bool {
         self.withdraw();
-        self.unhandled.add_waiter(self.seq, self.parker.insert(parker.clone()));
+        self.key = self.unhandled.add_waiter(self.seq, parker);
         false
     }
 
     fn withdraw(&mut self) {
-        if let Some(parker) = self.parker.take() {
-            self.unhandled.remove_waiter(self.seq, &parker);
+        if let Some(key) = self.key.take() {
+            self.unhandled.remove_waiter(self.seq, key);
         }
     }
 }

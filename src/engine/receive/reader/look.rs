@@ -12,7 +12,7 @@
 //! Now and then the receiver sweeps for all other receivers, and runs a full pass for its lanes that do not ring.
 
 use super::RunReader;
-use crate::engine::driver::spin_until;
+use crate::sync::spin_until;
 
 /// A receiver runs a full pass in place of every 64th step, if that is one of a broadcaster or an outbox, or if the
 /// receiver has other lanes that neither ring nor request a pass.
@@ -71,7 +71,7 @@ impl<T: Send + 'static> RunReader<T> {
 
         if self.count_step(None) {
             self.has_looked = false;
-            if !self.shard.try_step(self.watch.source(lane)) {
+            if self.shard.try_step(self.watch.source(lane)).is_none() {
                 self.wait_for_other_step();
             }
         }

@@ -54,6 +54,8 @@ pub(super) struct RunReader<T> {
     was_parked: bool,
     /// A lane with a bell has had a run.
     has_had_bell: bool,
+    /// The last pause beside a stamped call has seen a stream of them.
+    is_stamped_stream: bool,
     /// Set before the first use of `notice` or `taken`. Most receivers never read the cache lines of those two.
     may_hold_back: bool,
     shard: Arc<Shard>,
@@ -130,6 +132,7 @@ impl<T: Send + 'static> RunReader<T> {
             rung: RungKeys::default(),
             was_parked: false,
             has_had_bell: false,
+            is_stamped_stream: false,
             parker,
             watch: Watch::default(),
         };

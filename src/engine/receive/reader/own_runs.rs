@@ -156,6 +156,9 @@ impl<T: Send + 'static> RunReader<T> {
             }
             let waiting = self.known_lane(key).filter(|lane| lane.state().has_seq_waiter());
             waiting.inspect(|lane| lane.state().parker().wake_rarely());
+        } else {
+            // Reserved numbers may cover only some of the messages.
+            self.has_looked = false;
         }
         self.shard.run_deferred(deferred);
         len > 0

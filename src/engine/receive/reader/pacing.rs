@@ -7,11 +7,17 @@
 //! A `Sender` need not wait for these cache lines. A `SharedSender` has to, because it releases its lock after each
 //! message. It then sends more slowly, the runs become shorter, and the receiver looks even more often. So a blocking
 //! receiver also pauses after a short burst from such a lane, unless the next burst has gathered.
+//!
+//! A sender in `send_stamped` cannot reserve its number while the receiver holds the shard. In a stream the two would
+//! take turns for each message. So a blocking call that finds its only sender in such a call leaves the shard free,
+//! while further messages come, and for 10 to 20 microseconds at most.
 
 use super::{CurrentLane, RunReader};
 use crate::engine::driver::Pace;
 use crate::engine::lane::Run;
-use crate::sync::{Mechanism, PACING_SLOTS_MAX, SHARED_LANE_PAUSES, count_burst_pause, pause};
+use crate::sync::{
+    Mechanism, PACING_SLOTS_MAX, SHARED_LANE_PAUSES, STAMPING_PAUSES, count_burst_pause, pause,
+};
 
 /// A run up to this length says that messages come one by one.
 const ONE_BY_ONE_MAX: u64 = 8;
@@ -101,30 +107,65 @@ impl<T: Send + 'static> RunReader<T> {
         self.pacer.is_one_by_one
     }
 
-    /// Decides whether a pause follows the burst of `len` messages that has just begun. The pause must neither let the
-    /// lane become full, nor delay another lane that the receiver knows.
+    /// Counts the burst of `len` messages that has just begun, and decides whether a pause follows it. The pause must
+    /// neither let the lane become full, nor delay another lane that the receiver knows.
     pub(super) fn plan_pause(&mut self, len: u64) {
         let Some(current) = self.current.as_ref().filter(|it| !it.last) else { return };
-        self.pacer.is_pause_due = len < (current.lane.capacity() / 4).min(PACING_SLOTS_MAX)
-            && current.lane.fences.has_bell
-            && current.lane.state().waits().takes_lock()
-            && self.has_one_lane()
-            && !self.shard.spins()
-            && Mechanism::Pacing.is_on();
+        let traffic = &self.shard.live().board().burst_messages;
+        if current.lane.fences.has_bell {
+            traffic.set(traffic.get() + len);
+        }
+        self.pacer.is_pause_due = self.is_stamped_stream
+            || len < (current.lane.capacity() / 4).min(PACING_SLOTS_MAX)
+                && current.lane.fences.has_bell
+                && current.lane.state().waits().takes_lock()
+                && self.has_one_lane()
+                && !self.shard.spins()
+                && Mechanism::Pacing.is_on();
     }
 
-    /// Pauses once after a short burst from a shared lane. Only for a call that may block its thread.
+    /// Pauses after a short burst from a shared lane, or beside a stamped call. Only for a call that may block.
     #[inline(always)]
     pub(in crate::engine::receive) fn pause_if_due(&mut self) {
-        if self.pacer.is_pause_due && !self.has_more() {
+        let is_stamping =
+            |it: &CurrentLane<T>| const { STAMPING_PAUSES > 0 } && it.lane.state().is_stamping();
+        if !self.has_more()
+            && (self.pacer.is_pause_due || self.current.as_ref().is_some_and(is_stamping))
+        {
             self.let_burst_gather();
         }
+    }
+
+    /// Leaves the shard free while the only sender stamps further messages.
+    fn let_sender_stamp(&mut self) {
+        let Some(CurrentLane { lane, .. }) = &self.current else { return };
+        let is_alone = lane.fences.has_bell && self.has_one_lane() && !self.has_other_rung();
+        if !is_alone || self.has_pending() || self.shard.spins() || !Mechanism::Pacing.is_on() {
+            return;
+        }
+
+        self.is_stamped_stream = false;
+        let (state, enough) = (lane.state(), lane.granted() + lane.capacity() / 4);
+        let mut tail = state.tail_word();
+        for factor in [1, 4, 8, 8].into_iter().take_while(|_| state.tail_word() < enough) {
+            (0..factor * STAMPING_PAUSES).for_each(|_| pause());
+            // The call that has met the last step can take longer than the first pause.
+            let has_moved = std::mem::replace(&mut tail, state.tail_word()) != tail;
+            if !(has_moved || factor == 1 && state.is_stamping()) {
+                break;
+            }
+            self.is_stamped_stream |= has_moved && state.is_stamping();
+        }
+        // The next burst has had its time to gather.
+        self.pacer.due_at = self.pacer.due_at.min(lane.granted() + 1);
     }
 
     #[cold]
     #[inline(never)]
     fn let_burst_gather(&mut self) {
-        self.pacer.is_pause_due = false;
+        if !std::mem::take(&mut self.pacer.is_pause_due) || self.is_stamped_stream {
+            return self.let_sender_stamp();
+        }
         let Some(CurrentLane { lane, .. }) = &self.current else { return };
         // Without this look, a thread that sends bursts to itself would pause after each of them.
         // A lane that has ended needs no pause either. Its word is higher than each position.

@@ -13,27 +13,67 @@
 //! Nothing tells that a future was forgotten. So if another call wants a message meanwhile, a timer takes back each
 //! offer that has stayed open for [`OFFER_TIME`](crate::sync::OFFER_TIME). The future calls again when it is polled.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Condition, WaitFor};
+use crate::engine::driver::{Condition, Passes, Policy};
 use crate::engine::error::TryRecvError;
 use crate::engine::receive::{Endpoint, Receiver};
-use crate::engine::wait::{Parker, QueuedCall};
-use crate::sync::Arc;
+use crate::engine::wait::Parker;
+use crate::sync::{Arc, Mutex};
 
 /// What was received for a call. A task that gets `Empty` has to call again.
 pub(super) type Outcome<T> = Result<(Seq, T), TryRecvError>;
 
-/// A call that waits for a message. An error is the panic of the message's `clone`.
-pub(super) type RecvCall<T> = QueuedCall<std::thread::Result<Outcome<T>>>;
+/// A call that waits in the queue until another thread has found its outcome.
+pub(super) struct RecvCall<T> {
+    pub(super) kind: CallKind,
+    pub(super) rank: Rank,
+    parker: Arc<Parker>,
+    /// An error is the panic of the message's `clone`. Set under the lock of the queue.
+    outcome: Mutex<Option<std::thread::Result<Outcome<T>>>>,
+}
+
+/// Orders the calls of a queue, and finds one there without a search.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    place: u64,
+    /// Orders the calls that have overtaken the one at this place. That call itself has the highest value.
+    within_place: u64,
+}
+
+impl<T> RecvCall<T> {
+    pub(super) fn has_outcome(&self) -> bool {
+        self.outcome.lock().is_some()
+    }
+
+    pub(super) fn take_outcome(&self) -> Option<std::thread::Result<Outcome<T>>> {
+        self.outcome.lock().take()
+    }
+
+    /// Wakes a call that has its outcome. The caller has released the lock of the queue.
+    pub(super) fn wake(&self) {
+        // No barrier: the waiter registers before it takes the lock of the outcome. So it sees the outcome, or this
+        // thread, which has held that lock since, sees it registered.
+        if self.parker.has_waiter() {
+            self.parker.wake();
+        }
+    }
+}
 
 /// A call has its outcome. The thread that serves the queue publishes it under a lock, and wakes the call.
 pub(super) struct HasOutcome<'a, T>(pub(super) &'a RecvCall<T>);
 
 impl<T> Condition for HasOutcome<'_, T> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::Outcome
+    fn policy(&self) -> Policy {
+        // The queue also tells the call of the engine's end.
+        Policy {
+            passes: Passes::UnlessSharded,
+            is_locked: true,
+            has_rivals: true,
+            outlasts_engine: true,
+            ..Policy::PLAIN
+        }
     }
 
     fn look(&mut self) -> bool {
@@ -54,11 +94,6 @@ pub(super) enum CallKind {
     Task,
 }
 
-pub(super) struct WaitingCall<T> {
-    pub(super) call: Arc<RecvCall<T>>,
-    pub(super) kind: CallKind,
-}
-
 /// The call of a task whose outcome is a message.
 struct Offer<T> {
     call: Arc<RecvCall<T>>,
@@ -72,8 +107,12 @@ pub(super) struct QueueState<T: Send + 'static> {
     pub(super) receiver: Option<Box<Receiver<T>>>,
     /// Counts the messages that have reached a caller.
     pub(super) endpoint: Arc<Endpoint>,
-    pub(super) calls: VecDeque<WaitingCall<T>>,
-    offers: VecDeque<Offer<T>>,
+    pub(super) calls: BTreeMap<Rank, Arc<RecvCall<T>>>,
+    /// How many calls have had a rank.
+    ranked: u64,
+    /// The `try_` calls that may be among `calls`.
+    pub(super) tries: Vec<Rank>,
+    offers: BTreeMap<Rank, Offer<T>>,
     /// Messages that no call has taken. They come before all others.
     pub(super) returned: VecDeque<(Seq, T)>,
     pub(super) is_timer_set: bool,
@@ -94,8 +133,10 @@ impl<T: Send + 'static> QueueState<T> {
         Self {
             endpoint: receiver.endpoint.clone(),
             receiver: Some(Box::new(receiver)),
-            calls: VecDeque::new(),
-            offers: VecDeque::new(),
+            calls: BTreeMap::new(),
+            ranked: 0,
+            tries: Vec::new(),
+            offers: BTreeMap::new(),
             returned: VecDeque::new(),
             is_timer_set: false,
             has_ended: false,
@@ -134,38 +175,49 @@ impl<T: Send + 'static> QueueState<T> {
     }
 
     /// Gives a call a message, or the panic of its `clone`.
-    pub(super) fn hand_out(&mut self, to: &WaitingCall<T>, message: std::thread::Result<(Seq, T)>) {
+    pub(super) fn hand_out(
+        &mut self,
+        to: &Arc<RecvCall<T>>,
+        message: std::thread::Result<(Seq, T)>,
+    ) {
         if message.is_err() {
             self.endpoint.pass_on_panic();
         } else if to.kind == CallKind::Task {
-            self.offers.push_back(Offer { call: to.call.clone(), is_timed: false });
+            self.offers.insert(to.rank, Offer { call: to.clone(), is_timed: false });
         } else {
             self.endpoint.pass_on();
         }
-        to.call.finish(message.map(Ok));
+        *to.outcome.lock() = Some(message.map(Ok));
     }
 
-    /// Ends the calls for which `ends` is true, without a message. Returns them.
+    /// Adds a call: in front of another one, or behind all.
+    pub(super) fn add_call(&mut self, kind: CallKind, before: Option<Rank>) -> Arc<RecvCall<T>> {
+        self.ranked += 1;
+        let rank = match before {
+            Some(Rank { place, .. }) => Rank { place, within_place: self.ranked },
+            None => Rank { place: self.ranked, within_place: u64::MAX },
+        };
+        let call =
+            Arc::new(RecvCall { kind, rank, parker: Arc::default(), outcome: Mutex::new(None) });
+        self.calls.insert(rank, call.clone());
+        self.tries.extend((kind == CallKind::Try).then_some(rank));
+        call
+    }
+
+    /// Returns the `try_` calls that wait.
+    pub(super) fn waiting_tries(&mut self) -> Vec<Rank> {
+        self.tries.retain(|rank| self.calls.contains_key(rank));
+        self.tries.clone()
+    }
+
+    /// Ends those of some calls that still wait, without a message. Returns them.
     pub(super) fn end_calls(
         &mut self,
         error: TryRecvError,
-        ends: impl Fn(&WaitingCall<T>) -> bool,
+        ranks: &[Rank],
     ) -> Vec<Arc<RecvCall<T>>> {
-        let mut ended = Vec::new();
-        self.calls.retain(|waiting| {
-            let ends = ends(waiting);
-            if ends {
-                waiting.call.finish(Ok(Err(error)));
-                ended.push(waiting.call.clone());
-            }
-            !ends
-        });
-        ended
-    }
-
-    /// Returns where a call waits among the calls.
-    pub(super) fn index_of(&self, call: &Arc<RecvCall<T>>) -> Option<usize> {
-        self.calls.iter().position(|waiting| Arc::ptr_eq(&waiting.call, call))
+        let ended = ranks.iter().filter_map(|rank| self.calls.remove(rank));
+        ended.inspect(|call| *call.outcome.lock() = Some(Ok(Err(error)))).collect()
     }
 
     pub(super) fn has_offers(&self) -> bool {
@@ -174,22 +226,19 @@ impl<T: Send + 'static> QueueState<T> {
 
     /// Closes the offer to a call. False if it has none.
     pub(super) fn close_offer(&mut self, call: &Arc<RecvCall<T>>) -> bool {
-        let index = self.offers.iter().position(|offer| Arc::ptr_eq(&offer.call, call));
-        index.and_then(|index| self.offers.remove(index)).is_some()
+        self.offers.remove(&call.rank).is_some()
     }
 
     /// Notes that the timer runs for all offers that are open now.
     pub(super) fn time_offers(&mut self) {
-        self.offers.iter_mut().for_each(|offer| offer.is_timed = true);
+        self.offers.values_mut().for_each(|offer| offer.is_timed = true);
     }
 
     /// Takes back the offers for which the timer has run. True if there were any.
     pub(super) fn take_back_timed_offers(&mut self) -> bool {
-        let open = self.offers.len();
-        while let Some(Offer { call, .. }) = self.offers.pop_front_if(|offer| offer.is_timed) {
-            self.take_back_message(&call);
-        }
-        self.offers.len() < open
+        let timed: Vec<_> = self.offers.extract_if(.., |_, offer| offer.is_timed).collect();
+        timed.iter().for_each(|(_, offer)| self.take_back_message(&offer.call));
+        !timed.is_empty()
     }
 
     /// Takes back the offer to a call. False if it has none.
@@ -203,7 +252,7 @@ impl<T: Send + 'static> QueueState<T> {
 
     fn take_back_message(&mut self, call: &RecvCall<T>) {
         // In one step: a future that found no outcome in between would park again, and never be woken.
-        if let Some(Ok(Ok(message))) = call.replace_outcome(Ok(Err(TryRecvError::Empty))) {
+        if let Some(Ok(Ok(message))) = call.outcome.lock().replace(Ok(Err(TryRecvError::Empty))) {
             self.give_back(message);
         }
     }

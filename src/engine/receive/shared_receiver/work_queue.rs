@@ -30,7 +30,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use futures_core::Stream;
 
-use super::state::{CallKind, Outcome, QueueState, RecvCall, WaitingCall};
+use super::state::{CallKind, Outcome, QueueState, Rank, RecvCall};
 use crate::engine::clock::Seq;
 use crate::engine::driver::Caller;
 use crate::engine::error::TryRecvError;
@@ -74,6 +74,7 @@ impl<T: Send + 'static> WorkQueue<T> {
     }
 
     /// Receives a message if one is there and no earlier call waits. Otherwise, the call waits in the queue.
+    #[inline(always)]
     pub(super) fn receive(
         self: &Arc<Self>,
         kind: CallKind,
@@ -142,18 +143,16 @@ impl<T: Send + 'static> WorkQueue<T> {
         kind: CallKind,
     ) -> Option<Arc<RecvCall<T>>> {
         let mut state = self.state.lock();
-        let index =
-            if state.take_back_offer(stream) { None } else { Some(state.index_of(stream)?) };
-        let call = RecvCall::new();
-        let waiting = WaitingCall { call: call.clone(), kind };
-        match index {
-            // A waker must not wait for the thread that serves: see `receive`.
-            Some(_) if kind == CallKind::Try && SERVED.get() > 0 => return None,
-            Some(index) => state.calls.insert(index, waiting),
-            None => {
-                let oldest = state.returned.pop_front().expect("the offer was just returned");
-                state.hand_out(&waiting, Ok(oldest));
-            }
+        let has_offer = state.take_back_offer(stream);
+        // A waker must not wait for the thread that serves: see `receive`.
+        let may_wait = kind != CallKind::Try || SERVED.get() == 0;
+        if !(has_offer || may_wait && state.calls.contains_key(&stream.rank)) {
+            return None;
+        }
+        let call = state.add_call(kind, Some(stream.rank));
+        if has_offer && let Some(waiting) = state.calls.remove(&call.rank) {
+            let oldest = state.returned.pop_front().expect("the offer was just returned");
+            state.hand_out(&waiting, Ok(oldest));
         }
         drop(state);
 
@@ -167,8 +166,7 @@ impl<T: Send + 'static> WorkQueue<T> {
         mut state: Guard<'_, QueueState<T>>,
         kind: CallKind,
     ) -> Arc<RecvCall<T>> {
-        let call = RecvCall::new();
-        state.calls.push_back(WaitingCall { call: call.clone(), kind });
+        let call = state.add_call(kind, None);
         drop(state);
         self.serve();
         call
@@ -201,8 +199,10 @@ impl<T: Send + 'static> WorkQueue<T> {
         state.is_timer_set = false;
         // The futures behind a stale one may be stale, too. Each of the others calls again.
         let has_stale = state.take_back_timed_offers();
-        let ended =
-            state.end_calls(TryRecvError::Empty, |it| has_stale && it.kind == CallKind::Task);
+        let tasks =
+            state.calls.values().take_while(|_| has_stale).filter(|it| it.kind == CallKind::Task);
+        let tasks: Vec<_> = tasks.map(|it| it.rank).collect();
+        let ended = state.end_calls(TryRecvError::Empty, &tasks);
         drop(state);
         ended.iter().for_each(|call| call.wake());
         self.serve();
@@ -232,9 +232,7 @@ impl<T: Send + 'static> WorkQueue<T> {
 
     /// Ends a call that gives up. False if it has an outcome already.
     pub(super) fn cancel(&self, call: &Arc<RecvCall<T>>) -> bool {
-        let mut state = self.state.lock();
-        let index = state.index_of(call);
-        index.and_then(|index| state.calls.remove(index)).is_some()
+        self.state.lock().calls.remove(&call.rank).is_some()
     }
 
     /// Takes the outcome of a task's call.
@@ -394,16 +392,13 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
                 finish_first(state, Ok(message));
                 continue;
             }
-            let mut tries = Vec::new();
-            for waiting in state.calls.iter().filter(|waiting| waiting.kind == CallKind::Try) {
-                tries.push(waiting.call.clone());
-            }
+            let tries = if state.tries.is_empty() { Vec::new() } else { state.waiting_tries() };
             drop(state);
             let look = || if tries.is_empty() { self.park() } else { self.look(true) };
             match catch_unwind(AssertUnwindSafe(look)) {
                 Ok(found) => {
                     self.open_job(&found);
-                    if self.deliver(found, &tries) {
+                    if self.deliver(found, tries) {
                         return;
                     }
                 }
@@ -417,7 +412,7 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
     }
 
     /// Gives what was found to the calls that it concerns. True if the receiver has parked, and went back.
-    fn deliver(&mut self, found: Outcome<T>, tries: &[Arc<RecvCall<T>>]) -> bool {
+    fn deliver(&mut self, found: Outcome<T>, tries: Vec<Rank>) -> bool {
         let mut state = self.queue.state.lock();
         let error = match found {
             Ok(message) if state.calls.is_empty() => {
@@ -439,8 +434,8 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
             }
             return !state.serve_again;
         }
-        let has_tried = |it: &WaitingCall<T>| tries.iter().any(|call| Arc::ptr_eq(call, &it.call));
-        let ended = state.end_calls(error, |waiting| !error.is_empty() || has_tried(waiting));
+        let ranks = if error.is_empty() { tries } else { state.calls.keys().copied().collect() };
+        let ended = state.end_calls(error, &ranks);
         drop(state);
         ended.iter().for_each(|call| call.wake());
         false
@@ -452,14 +447,14 @@ fn finish_first<T: Send + 'static>(
     mut state: Guard<'_, QueueState<T>>,
     message: std::thread::Result<(Seq, T)>,
 ) {
-    let Some(first) = state.calls.pop_front() else {
+    let Some((_, first)) = state.calls.pop_first() else {
         state.endpoint.pass_on_panic();
         drop(state);
         return drop_catching(message, &mut None);
     };
     state.hand_out(&first, message);
     drop(state);
-    first.call.wake();
+    first.wake();
 }
 
 impl<T: Send + 'static> Drop for Serving<'_, T> {

@@ -21,10 +21,10 @@ use std::sync::{OnceLock, Weak};
 
 use smallvec::SmallVec;
 
-use crate::engine::board::{Change, Join, Leave, Membership, Sent};
+use crate::engine::board::{Change, Join, Leave, Membership, NewWriter, Readers, Sent};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
-use crate::engine::lane::{AnyLane, ExplicitSeqs, LaneState, SubscriberCursor, Subscribers, Tally};
+use crate::engine::lane::{AnyLane, LaneState, SubscriberCursor, Subscribers, Tally};
 use crate::engine::receive::{AnyGroup, Endpoint, ReceiverSpec};
 use crate::engine::trace::{self, Participant};
 use crate::engine::wait::Parker;
@@ -245,13 +245,10 @@ impl GroupState {
         true
     }
 
-    /// Adds a lane to all members. `make_change` returns the change that announces it.
-    pub(crate) fn add_lane(
-        &self,
-        lane: Arc<dyn AnyLane>,
-        explicit_seqs: Option<Arc<ExplicitSeqs>>,
-        make_change: impl FnOnce(Vec<Membership>) -> Change,
-    ) {
+    /// Adds a lane to all members, and announces it.
+    pub(crate) fn add_lane(&self, lane: Arc<dyn AnyLane>, writer: NewWriter) {
+        let explicit_seqs =
+            if let NewWriter::Forwarder(seqs) = &writer { Some(seqs.clone()) } else { None };
         let mut lists = self.lists.lock();
         lists.remove_closed();
         if let Some(owner) = self.owner.get() {
@@ -262,6 +259,7 @@ impl GroupState {
         let members = lists.members.iter_mut();
         let memberships = members.filter_map(|member| member.join_lane(&lane, now)).collect();
         lists.lanes.push(lane);
+        let make_change = |members| Change::AddWriter { writer, readers: Readers::Group(members) };
         let listed = self.push_change(&mut lists, memberships, make_change);
         drop(lists);
         self.shard.request_pass_for_changes(listed);

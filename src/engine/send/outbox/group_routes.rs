@@ -24,8 +24,8 @@ use super::any_box::AnyBox;
 use super::key_hash::{begin_mix, finish_mix, mix};
 use super::target::{GroupTarget, Recipients, Target, TargetEntry, TargetLane, find_lane};
 use super::target_writer::{FreeEntry, Refusal, SendWaits, TargetWriter};
-use crate::engine::board::Change;
-use crate::engine::driver::{Backpressure, Condition, Form, Unfinished, WaitFor};
+use crate::engine::board::NewWriter;
+use crate::engine::driver::{Backpressure, Condition, Form, Policy, Unfinished};
 use crate::engine::error::{AddressError, Reason};
 use crate::engine::lane::{Lane, LaneState, Producer};
 use crate::engine::receive::Endpoint;
@@ -213,8 +213,8 @@ struct FreeMember<'a, T: Send + 'static> {
 }
 
 impl<T: Send + 'static> Condition for FreeMember<'_, T> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::FreeSlots { is_plain: false, has_time: false }
+    fn policy(&self) -> Policy {
+        Policy::free_slots(false)
     }
 
     #[inline]
@@ -353,12 +353,7 @@ impl Outbox {
         let (log, parker) = (self.log.clone(), self.log.state().parker().clone());
         let lane = Lane::broadcast(to.capacity(), parker, Some(log.clone()));
         let state = lane.state().clone();
-        to.state.add_lane(lane.clone(), None, |members| Change::AddGroupTarget {
-            log,
-            target: index,
-            lane: state,
-            members,
-        });
+        to.state.add_lane(lane.clone(), NewWriter::Target { log, index, lane: state });
         let closing = self.shard.global.closing.clone();
         let mut producer = Producer::new(lane, closing).prefaulted_if(to.state.spec.prefaults);
         if self.shard.is_closing() || to.state.is_closed() {

@@ -8,6 +8,7 @@ use super::any_box::AnyBox;
 use crate::engine::lane::{LaneState, Producer};
 use crate::engine::receive::Endpoint;
 use crate::engine::send::group::Group;
+use crate::engine::wait::Parker;
 use crate::sync::{Arc, unique_id};
 
 /// Names a receiver to which an [`Outbox`](super::Outbox) sends.
@@ -171,20 +172,27 @@ pub(super) struct TargetLane<T: Send + 'static> {
 
 /// The receivers that read a lane.
 pub(super) enum Recipients<T: Send + 'static> {
-    Receiver { endpoint: Arc<Endpoint>, key: u32 },
+    Receiver { endpoint: Arc<Endpoint>, key: u32, parker: Arc<Parker> },
     Group(Group<T>),
 }
 
 impl<T: Send + 'static> TargetLane<T> {
     fn end(&mut self) {
         match &self.to {
-            Recipients::Receiver { endpoint, key } => endpoint.end_lane(&mut self.producer, *key),
+            Recipients::Receiver { endpoint, key, .. } => {
+                endpoint.end_lane(&mut self.producer, *key);
+            }
             Recipients::Group(group) => {
                 // Before the end is published, so that the dispatcher knows a member that joins before it sees the end.
                 group.state.remove_lane(self.producer.lane().state(), self.producer.tail() > 0);
                 self.producer.end();
             }
         }
+    }
+
+    /// Whether the lane has one receiver, which seems to be parked.
+    pub(super) fn is_receiver_parked(&self) -> bool {
+        matches!(&self.to, Recipients::Receiver { parker, .. } if parker.has_waiter())
     }
 
     /// Whether nothing more can be sent.

@@ -9,7 +9,7 @@
 use std::task::{Poll, ready};
 
 use super::target::TargetLane;
-use crate::engine::driver::{Backpressure, Condition, Form, Shard, TaskWait, Unfinished, WaitFor};
+use crate::engine::driver::{Backpressure, Condition, Form, Policy, Shard, TaskWait, Unfinished};
 use crate::engine::error::{Reason, SendError};
 use crate::engine::lane::{LaneState, NEEDS_PASS, REVOKED, SUSPENDED, TargetLog};
 use crate::engine::send::batch::BatchTarget;
@@ -127,6 +127,12 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
         *self.log_limit - (*self.log_tail + self.pending())
     }
 
+    /// Whether a send is known not to wait.
+    #[inline(always)]
+    pub(super) fn is_known_free(&self) -> bool {
+        *self.log_tail < *self.log_limit && self.lane.producer.free_slots() > 0
+    }
+
     /// Sends one value. The rare cases get a copy of the writer, so that it stays in registers here.
     #[inline(always)]
     pub(super) fn send(mut self, value: T) -> Result<(), SendError<T>> {
@@ -191,7 +197,10 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
     #[cold]
     fn finish_publish(&mut self, flags: u32, count: usize) -> Vec<T> {
         let flags = flags | self.lane.producer.state().complete_flags(flags);
-        if flags & NEEDS_PASS != 0 {
+        // For a parked receiver a step is enough, and the flag stays for its next park. Otherwise a pass clears it.
+        if flags & NEEDS_PASS != 0
+            && !(self.lane.is_receiver_parked() && self.shard.step_as_writer(self.log.state()))
+        {
             // For the log, since the dispatcher polls that, and not the lanes of an outbox.
             self.shard.notify_dispatcher(self.log.state());
         }
@@ -295,8 +304,8 @@ impl FreeEntry<'_> {
 }
 
 impl Condition for FreeEntry<'_> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::EAGER
+    fn policy(&self) -> Policy {
+        Policy::MESSAGE
     }
 
     fn look(&mut self) -> bool {

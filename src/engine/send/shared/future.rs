@@ -63,8 +63,9 @@ impl<'a, T: Send + 'static> SharedSending<'a, T> {
             ready!(self.take_place());
         }
         if let Some(value) = self.value.take() {
-            match self.queue.submit(value, self.needs_seq) {
-                Submitted::Sent => return self.budget.record(Poll::Ready(Ok(None))),
+            let queue = self.queue;
+            match if self.needs_seq { queue.stamp(value) } else { queue.submit(value) } {
+                Submitted::Sent(seq) => return self.budget.record(Poll::Ready(Ok(seq))),
                 Submitted::Refused(error) => return self.budget.record(Poll::Ready(Err(error))),
                 Submitted::Queued(place) => self.queued = Some((place, TaskWait::default())),
             }
@@ -78,18 +79,14 @@ impl<'a, T: Send + 'static> SharedSending<'a, T> {
     #[cold]
     fn take_place(&mut self) -> Poll<()> {
         let value = self.value.take().expect("polled after it was ready");
-        let submitted = match self.needs_seq {
-            true => Ok(self.queue.submit(value, true)),
-            false => self.queue.defer(value),
-        };
-        match submitted {
+        match self.queue.defer(value, self.needs_seq) {
             Ok(Submitted::Queued(place)) => {
                 self.queued = Some((place, TaskWait::default()));
-                self.is_deferred = !self.needs_seq;
+                self.is_deferred = true;
             }
             // The next poll is refused, too.
             Ok(Submitted::Refused(error)) => self.value = Some(error.value),
-            Ok(Submitted::Sent) => unreachable!("a call that needs the number is queued"),
+            Ok(Submitted::Sent(_)) => unreachable!("a deferred value is not sent"),
             Err(value) => {
                 self.value = Some(value);
                 return Poll::Ready(());

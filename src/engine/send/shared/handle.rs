@@ -45,8 +45,8 @@ impl<T: Send + 'static, To> SharedLane<T, To> {
 
     #[inline]
     pub(super) fn send(&self, value: T) -> Result<(), SendError<T>> {
-        match self.queue.submit(value, false) {
-            Submitted::Sent => Ok(()),
+        match self.queue.submit(value) {
+            Submitted::Sent(_) => Ok(()),
             Submitted::Refused(error) => Err(error),
             Submitted::Queued(place) => self.wait(&place).map(drop),
         }
@@ -67,8 +67,8 @@ impl<T: Send + 'static, To> SharedLane<T, To> {
         value: T,
         timeout: Duration,
     ) -> Result<(), SendTimeoutError<T>> {
-        let place = match self.queue.submit(value, false) {
-            Submitted::Sent => return Ok(()),
+        let place = match self.queue.submit(value) {
+            Submitted::Sent(_) => return Ok(()),
             Submitted::Refused(error) => return Err(error.into()),
             Submitted::Queued(place) => place,
         };
@@ -82,10 +82,10 @@ impl<T: Send + 'static, To> SharedLane<T, To> {
     }
 
     pub(super) fn send_stamped(&self, value: T) -> Result<Seq, SendError<T>> {
-        match self.queue.submit(value, true) {
+        match self.queue.stamp(value) {
             Submitted::Refused(error) => Err(error),
             Submitted::Queued(place) => self.wait(&place).map(expect_seq),
-            Submitted::Sent => unreachable!("a call that needs the number is queued"),
+            Submitted::Sent(seq) => Ok(expect_seq(seq)),
         }
     }
 

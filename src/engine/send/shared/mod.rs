@@ -29,7 +29,7 @@
 //!
 //! In reading order:
 //!
-//! - [`owner`], [`state`], [`queue`]: the lane, the calls that wait, their lock, and the flush.
+//! - [`owner`], [`request`], [`state`], [`queue`]: the lane, the calls that wait, their lock, and the flush.
 //! - [`queued`], [`future`]: how a thread and a task wait in the queue.
 //! - [`slots`], [`batch`], [`handle`]: reserving, batches, and all that the two handles share.
 //! - [`sender`], [`permit`], [`broadcaster`]: the public types.
@@ -42,6 +42,7 @@ mod owner;
 mod permit;
 mod queue;
 mod queued;
+mod request;
 mod sender;
 mod slots;
 mod state;

@@ -3,7 +3,7 @@
 use std::task::{Context, Poll};
 
 use super::queue::{Place, SharedQueue};
-use crate::engine::driver::{Backpressure, Condition, Numbering, TaskWait, Unfinished, WaitFor};
+use crate::engine::driver::{Backpressure, Condition, Numbering, Policy, TaskWait, Unfinished};
 use crate::engine::lane::LaneState;
 use crate::engine::send::lane_protocol::LOOKS_FOR_HALF;
 use crate::engine::wait::{Deadline, Parker};
@@ -46,8 +46,10 @@ impl<T: Send + 'static> SharedQueue<T> {
 }
 
 impl<T: Send + 'static> Condition for QueuedSend<'_, T> {
-    fn kind(&self) -> WaitFor {
-        if self.place.needs_seq { WaitFor::OwnSeq } else { WaitFor::Turn }
+    fn policy(&self) -> Policy {
+        // The queue waits for the free slots, and the call for its turn.
+        let turn = Policy { is_locked: true, ..Policy::free_slots(true) };
+        if self.place.needs_seq { Policy::OWN_SEQ } else { turn }
     }
 
     fn look(&mut self) -> bool {

@@ -3,10 +3,10 @@
 use std::future::poll_fn;
 
 use super::queue::{Locked, Place, SharedQueue};
-use super::state::{Effects, Request};
+use super::request::{Effects, Request};
 use crate::engine::driver::{TaskWait, Unfinished};
 use crate::engine::error::{Reason, SendError, TrySendError};
-use crate::sync::{Arc, ThreadBudget, back_off};
+use crate::sync::{Arc, Backoff, ThreadBudget};
 
 /// Some slots. Dropping this gives them back, or ends the wait for them.
 pub(super) struct Slots<'a, T: Send + 'static> {
@@ -136,7 +136,7 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
 /// Locks the queue when a value may follow the lane's last one. If a call waits for the number of that value, this has
 /// it assigned first: a permit must not wait for the user's next pass, or for the thread that flushes.
 fn lock_without_awaited_seq<T: Send + 'static>(queue: &Arc<SharedQueue<T>>) -> Locked<'_, T> {
-    let (mut state, mut attempt) = (queue.lock(), 0_u32);
+    let (mut state, mut backoff) = (queue.lock(), Backoff::default());
     if state.has_deferred() {
         state = queue.send_deferred(state);
     }
@@ -152,8 +152,7 @@ fn lock_without_awaited_seq<T: Send + 'static>(queue: &Arc<SharedQueue<T>>) -> L
             } else {
                 queue.shard().pass_or_request();
             }
-            back_off(attempt);
-            attempt = attempt.saturating_add(1);
+            backoff.wait();
         }
         state = queue.lock();
         state.waiting_permits -= 1;

@@ -3,15 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
-use smallvec::SmallVec;
-
 use super::owner::LaneOwner;
+use super::request::{Effects, Request};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Condition, WaitFor};
+use crate::engine::driver::{Condition, Policy};
 use crate::engine::error::SendError;
 use crate::engine::lane::{Producer, WAKE_FLAGS};
 use crate::engine::send::lane_protocol::{detect_close, finish_publish_locked};
-use crate::engine::send::writer::{SeqDecided, Writer};
+use crate::engine::send::writer::{SeqDecided, Stamped, Writer};
 
 /// What has become of a value. A value that was sent has its sequence number here if the call asked for it.
 pub(super) type Outcome<T> = Result<Option<Seq>, SendError<T>>;
@@ -22,10 +21,13 @@ pub(super) struct QueueState<T: Send + 'static> {
     pub(super) owner: Option<LaneOwner<T>>,
     /// In the order of their places.
     queued: VecDeque<(Call, Request<T>)>,
+    /// How many of them are [withdrawn](Request::Withdrawn). The first one never is.
+    withdrawn: usize,
     /// The call whose value is the last in the lane, and has no sequence number yet.
     awaits_seq: Option<Call>,
     /// The value of the call at `last_place`, whose task has yielded. It has one of the `reserved` slots.
     deferred: Option<T>,
+    deferred_needs_seq: bool,
     /// The place of the last call that was queued or deferred.
     last_place: u64,
     /// By place, the outcomes that calls have yet to take. A call that was sent and needs no number has no entry.
@@ -42,30 +44,6 @@ pub(super) struct QueueState<T: Send + 'static> {
     last_watcher: u64,
 }
 
-/// What a call in the queue asks for.
-pub(super) enum Request<T> {
-    Send(T),
-    /// So many slots. A closed lane grants them, too: the call then finds the lane closed.
-    Reserve(u64),
-}
-
-impl<T> Request<T> {
-    #[inline]
-    pub(super) fn slots(&self) -> u64 {
-        match self {
-            Self::Send(_) => 1,
-            Self::Reserve(slots) => *slots,
-        }
-    }
-
-    fn into_value(self) -> Option<T> {
-        match self {
-            Self::Send(value) => Some(value),
-            Self::Reserve(_) => None,
-        }
-    }
-}
-
 /// A call that waits.
 pub(super) struct Call {
     /// Counts the calls that were queued, from 1.
@@ -76,31 +54,15 @@ pub(super) struct Call {
     waker: Option<Waker>,
 }
 
-/// What remains to be done after the lock was released.
-pub(super) struct Effects<T> {
-    /// The wakers of the calls that have an outcome now.
-    pub(super) finished: SmallVec<[Waker; 4]>,
-    /// Values to drop: messages that were never read, and refused values of calls that have given up.
-    pub(super) unread: Vec<T>,
-    /// The wake-up flags that the publications have found.
-    pub(super) wake_flags: u32,
-    /// A call waits for a sequence number, which a pass assigns.
-    pub(super) run_pass: bool,
-}
-
-impl<T> Effects<T> {
-    pub(super) fn new() -> Self {
-        Self { finished: SmallVec::new(), unread: Vec::new(), wake_flags: 0, run_pass: false }
-    }
-}
-
 impl<T: Send + 'static> QueueState<T> {
     pub(super) fn new(owner: LaneOwner<T>) -> Self {
         Self {
             owner: Some(owner),
             queued: VecDeque::new(),
+            withdrawn: 0,
             awaits_seq: None,
             deferred: None,
+            deferred_needs_seq: false,
             last_place: 0,
             outcomes: BTreeMap::new(),
             old: Vec::new(),
@@ -146,14 +108,14 @@ impl<T: Send + 'static> QueueState<T> {
     }
 
     /// What the queue waits for.
-    pub(super) fn waits_for(&self) -> Option<WaitFor> {
+    pub(super) fn waits_for(&self) -> Option<Policy> {
         if self.awaits_seq.is_some() {
-            Some(WaitFor::OwnSeq)
+            Some(Policy::OWN_SEQ)
         } else if self.queued.is_empty() {
-            (!self.watchers.is_empty()).then_some(WaitFor::End)
+            (!self.watchers.is_empty()).then_some(Policy::PLAIN)
         } else {
             let is_plain = matches!(self.owner, Some(LaneOwner::Sender(_)));
-            Some(WaitFor::FreeSlots { is_plain, has_time: false })
+            Some(Policy::free_slots(is_plain))
         }
     }
 
@@ -185,14 +147,15 @@ impl<T: Send + 'static> QueueState<T> {
 
     /// Whether the lane is not known to have so many slots for a new call, behind those in the queue.
     pub(super) fn is_lane_full(&self, slots: u64) -> bool {
-        self.is_queued_at_full_lane() || self.available() < self.queued.len() as u64 + slots
+        self.is_queued_at_full_lane()
+            || self.available() < (self.queued.len() - self.withdrawn) as u64 + slots
     }
 
     /// Reads how far the receivers have come, if that can help a new call.
     #[inline]
     pub(super) fn look_for_slots(&mut self, slots: u64) {
         if !self.is_queued_at_full_lane() {
-            self.has_slots(self.queued.len() as u64 + slots);
+            self.has_slots((self.queued.len() - self.withdrawn) as u64 + slots);
         }
     }
 
@@ -230,6 +193,20 @@ impl<T: Send + 'static> QueueState<T> {
         Ok(producer.publish())
     }
 
+    /// Writes a value into the lane, and tries to claim its number. If that fails, the value's call waits at the
+    /// [last place](Self::served). Returns the value if its call has to enter the queue.
+    #[inline]
+    pub(super) fn publish_and_stamp(&mut self, value: T) -> Result<Stamped, T> {
+        let is_next = self.admits(1) && self.waiting_permits == 0 && !self.detect_close();
+        let Some(writer) = self.writer().filter(|_| is_next) else { return Err(value) };
+        writer.producer.push_if_known_free(value)?;
+        let stamped = writer.publish_and_stamp();
+        if stamped.seq.is_none() {
+            self.awaits_seq = Some(self.next_call(true));
+        }
+        Ok(stamped)
+    }
+
     /// Writes values into [available](Self::available) slots, publishes them, and returns the lane's flags.
     pub(super) fn publish_all(&mut self, values: impl Iterator<Item = T>) -> u32 {
         let Writer { producer, .. } = self.writer().expect("a lane with free slots is open");
@@ -256,14 +233,19 @@ impl<T: Send + 'static> QueueState<T> {
 
     /// Adds a call to the queue. Returns its place.
     pub(super) fn enqueue(&mut self, request: Request<T>, needs_seq: bool) -> u64 {
-        self.last_place += 1;
-        let call = Call { place: self.last_place, needs_seq, has_given_up: false, waker: None };
+        let call = self.next_call(needs_seq);
         self.queued.push_back((call, request));
         self.last_place
     }
 
+    fn next_call(&mut self, needs_seq: bool) -> Call {
+        self.last_place += 1;
+        Call { place: self.last_place, needs_seq, has_given_up: false, waker: None }
+    }
+
     /// Reserves a slot for a value, and keeps the value out of the lane. Returns the place of its call.
-    pub(super) fn defer(&mut self, value: T) -> u64 {
+    pub(super) fn defer(&mut self, value: T, needs_seq: bool) -> u64 {
+        self.deferred_needs_seq = needs_seq;
         self.deferred = Some(value);
         self.reserved += 1;
         self.last_place += 1;
@@ -287,7 +269,7 @@ impl<T: Send + 'static> QueueState<T> {
         let Some(value) = self.take_deferred(self.last_place) else { return false };
         // The call keeps its place.
         self.last_place -= 1;
-        self.enqueue(Request::Send(value), false);
+        self.enqueue(Request::Send(value), self.deferred_needs_seq);
         true
     }
 
@@ -304,10 +286,11 @@ impl<T: Send + 'static> QueueState<T> {
     }
 
     fn index_of(&self, place: u64) -> Option<usize> {
-        match self.queued.back() {
-            Some((last, _)) if last.place == place => Some(self.queued.len() - 1),
-            _ => self.queued.binary_search_by_key(&place, |(call, _)| call.place).ok(),
-        }
+        let index = match self.queued.back() {
+            Some((last, _)) if last.place == place => self.queued.len() - 1,
+            _ => self.queued.binary_search_by_key(&place, |(call, _)| call.place).ok()?,
+        };
+        (!matches!(self.queued[index].1, Request::Withdrawn)).then_some(index)
     }
 
     /// Returns where a call keeps its waker. None if it has its outcome. The caller drops wakers outside the lock.
@@ -321,7 +304,22 @@ impl<T: Send + 'static> QueueState<T> {
 
     /// Takes a call out of the queue, if it is there. The caller has taken the call's waker.
     pub(super) fn remove(&mut self, place: u64) -> Option<Request<T>> {
-        self.queued.remove(self.index_of(place)?).map(|(_, request)| request)
+        let index = self.index_of(place)?;
+        let request = std::mem::replace(&mut self.queued[index].1, Request::Withdrawn);
+        self.withdrawn += 1;
+        self.drop_withdrawn();
+        Some(request)
+    }
+
+    /// Drops the withdrawn calls in front, and all of them when they are the greater part.
+    fn drop_withdrawn(&mut self) {
+        while self.queued.pop_front_if(|(_, it)| matches!(it, Request::Withdrawn)).is_some() {
+            self.withdrawn -= 1;
+        }
+        if 2 * self.withdrawn > self.queued.len() {
+            self.queued.retain(|(_, it)| !matches!(it, Request::Withdrawn));
+            self.withdrawn = 0;
+        }
     }
 
     /// [Removes](Self::remove) a call, and returns its value.
@@ -349,6 +347,7 @@ impl<T: Send + 'static> QueueState<T> {
     /// Ends all calls, which were forgotten. Returns the values that are left, the outcomes, and the calls.
     pub(super) fn forget_calls(&mut self) -> (Vec<T>, Vec<Outcome<T>>, Vec<Call>) {
         let (mut calls, queued): (Vec<_>, Vec<_>) = self.queued.drain(..).unzip();
+        self.withdrawn = 0;
         calls.extend(self.awaits_seq.take());
         let values =
             self.old.drain(..).chain(queued.into_iter().filter_map(Request::into_value)).collect();
@@ -371,6 +370,9 @@ impl<T: Send + 'static> QueueState<T> {
                 return has_changed | (!self.watchers.is_empty() && self.wake_watchers(effects));
             }
             has_changed = true;
+            if self.withdrawn > 0 {
+                self.drop_withdrawn();
+            }
         }
     }
 
@@ -399,6 +401,7 @@ impl<T: Send + 'static> QueueState<T> {
             match request {
                 Request::Send(value) => self.finish(call, Err(self.send_error(value)), effects),
                 Request::Reserve(slots) => self.grant(call, slots, effects),
+                Request::Withdrawn => self.withdrawn -= 1,
             }
         }
         refuses
@@ -428,7 +431,7 @@ impl<T: Send + 'static> QueueState<T> {
                 self.grant(call, slots, effects);
                 return true;
             }
-            None => return false,
+            Some((_, Request::Withdrawn)) | None => return false,
         };
         if writer.producer.push_admitted(value).is_err() {
             unreachable!("a free slot stays free");

@@ -9,11 +9,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
-use parking_lot::Mutex;
-
 use crate::engine::{MemberOptions, Selectable};
 use crate::node::codec::{Message, size_of_message};
 use crate::node::topic::reports::{discard, unpacked};
+use crate::sync::Mutex;
 use crate::{Group, Receiver, RecvError, Seq};
 
 pub(in crate::node::topic) struct Retained<T: Message>(Mutex<Log<T>>);

@@ -29,14 +29,13 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
 use crate::node::stats::{PoolStats, WorkerStats};
 use crate::node::time::now;
-use crate::sync::unique_id;
+use crate::sync::{Mutex, unique_id};
 use crate::{Address, Clock, Progress, Seq};
 use lane_ages::LaneAges;
 use schedule::Schedule;

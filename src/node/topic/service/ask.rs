@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker, ready};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::unconstrained;
 
@@ -15,7 +14,7 @@ use crate::engine::now;
 use crate::node::codec::{Format, Message};
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::{AnyMessage, AskError, Job, Pool, Responded, Response, Tag};
-use crate::sync::{Sleep, ThreadBudget, block_on};
+use crate::sync::{Mutex, Sleep, ThreadBudget, block_on};
 
 /// An open request: a thread [waits](Self::wait) for its answer, a task awaits it.
 ///

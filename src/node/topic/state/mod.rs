@@ -16,8 +16,6 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::feed::{Pace, Slow};
 use super::local::{CloseOnDrop, Local};
 use super::loss::Gap;
@@ -34,6 +32,7 @@ use crate::node::reason::{Ended, Refusal};
 use crate::node::registry::PastLink;
 use crate::node::stats::Earlier;
 use crate::node::wire::{AnswerTerms, LinkEnd};
+use crate::sync::Mutex;
 use crate::{Address, Group, Notice, Receiver, Seq, Ticket};
 
 pub(super) struct TopicState {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::node::codec::Message;
@@ -21,6 +20,7 @@ use crate::node::topic::state::TopicState;
 use crate::node::topic::subscribe::{Destination, follow};
 use crate::node::topic::subscription::{Plan, Sink, Start, Subscription, Wrap, share, sink};
 use crate::node::wire::Abilities;
+use crate::sync::Mutex;
 use crate::{Address, Receiver, Seq};
 
 /// The default limit of a subscriber that may be skipped or removed, in messages.

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::Seq;
+use crate::sync::Mutex;
 
 /// So many gaps are told apart. Beyond that, the oldest two become one.
 const GAPS_MAX: usize = 256;

@@ -30,7 +30,6 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::loss::{Gap, Undeliverable};
@@ -38,6 +37,7 @@ use crate::engine::{Activity, Outcome};
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
+use crate::sync::Mutex;
 use crate::{Progress, Receiver, Seq};
 use frontier::Frontier;
 use receipts::{SharedReceipts, Unclaimed, Verdict};

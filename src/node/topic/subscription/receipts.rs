@@ -7,13 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::Seq;
 use crate::engine::Outcome;
 use crate::node::link::Incoming;
 use crate::node::topic::loss::{Undeliverable, recall_cause};
+use crate::sync::Mutex;
 
 /// The receipts of a link, to which the subscriber's workers add.
 pub(in crate::node::topic) struct SharedReceipts {

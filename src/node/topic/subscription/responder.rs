@@ -13,13 +13,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::node::codec::{Agreed, Message};
 use crate::node::link::Incoming;
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::Response;
+use crate::sync::Mutex;
 use crate::{Answer, Engine, Reply, TryAnswerError};
 
 pub(in crate::node::topic) struct Responder {

@@ -9,7 +9,7 @@
 use super::{Locked, Place, SharedQueue, Submitted};
 use crate::engine::driver::Caller;
 use crate::engine::error::SendError;
-use crate::engine::send::shared::state::Effects;
+use crate::engine::send::shared::request::Effects;
 use crate::sync::Arc;
 
 impl<T: Send + 'static> SharedQueue<T> {
@@ -17,6 +17,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     pub(in crate::engine::send::shared) fn defer(
         self: &Arc<Self>,
         value: T,
+        needs_seq: bool,
     ) -> Result<Submitted<T>, T> {
         let mut state = self.look_for_slots(self.lock(), 1);
         if !state.admits(1) && state.is_idle() && state.needs_pass() {
@@ -29,19 +30,22 @@ impl<T: Send + 'static> SharedQueue<T> {
         if state.detect_close() {
             Ok(Submitted::Refused(state.send_error(value)))
         } else if state.admits(1) {
-            let number = state.defer(value);
-            Ok(Submitted::Queued(Place { number, needs_seq: false, is_lane_full: false }))
+            let number = state.defer(value, needs_seq);
+            Ok(Submitted::Queued(Place { number, needs_seq, is_lane_full: false }))
         } else {
             Err(value)
         }
     }
 
-    /// Sends the deferred value of this call. None if a later call has taken it into the queue.
+    /// Sends the deferred value of this call. None if the queue has the call's outcome, or will have it.
     pub(in crate::engine::send::shared) fn resume(
         self: &Arc<Self>,
         place: &Place,
     ) -> Option<Result<(), SendError<T>>> {
         let mut state = self.lock();
+        if place.needs_seq && state.served() < place.number {
+            state = self.send_deferred(state);
+        }
         let value = state.take_deferred(place.number)?;
         Some(match state.publish(value) {
             Ok(flags) => self.finish_send(state, flags),
@@ -59,7 +63,11 @@ impl<T: Send + 'static> SharedQueue<T> {
         while state.enqueue_deferred() {
             let mut effects = Effects::new();
             state.move_to_lane(&mut effects);
+            let awaits_seq = state.awaits_any_seq();
             self.run_effects(state, effects);
+            if awaits_seq {
+                self.flush(None);
+            }
             state = self.lock();
         }
         state

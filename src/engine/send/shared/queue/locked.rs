@@ -14,7 +14,7 @@ use std::ops::{Deref, DerefMut};
 
 use super::SharedQueue;
 use crate::engine::send::shared::state::QueueState;
-use crate::sync::{Arc, Guard, Ordering::Relaxed, lock_yielding};
+use crate::sync::{Arc, Guard, Ordering::Relaxed, lock_without_parking};
 
 /// The locked state of a queue.
 pub(in crate::engine::send::shared) struct Locked<'a, T: Send + 'static> {
@@ -28,7 +28,7 @@ struct FlushIfLeft<'a, T: Send + 'static>(&'a Arc<SharedQueue<T>>);
 impl<T: Send + 'static> SharedQueue<T> {
     #[inline(always)]
     pub(in crate::engine::send::shared) fn lock(self: &Arc<Self>) -> Locked<'_, T> {
-        Locked { state: lock_yielding(&self.state), _flush: FlushIfLeft(self) }
+        Locked { state: lock_without_parking(&self.state), _flush: FlushIfLeft(self) }
     }
 
     /// Takes the lock for a flush. None if the holder of the lock flushes instead.

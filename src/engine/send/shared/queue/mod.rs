@@ -12,8 +12,10 @@ use std::mem;
 use std::task::{Wake, Waker};
 
 use super::owner::LaneOwner;
-use super::state::{Effects, Outcome, QueueState, Request};
-use crate::engine::driver::{Numbering, Shard, WaitFor};
+use super::request::{Effects, Request};
+use super::state::{Outcome, QueueState};
+use crate::engine::clock::Seq;
+use crate::engine::driver::{Numbering, Policy, Shard};
 use crate::engine::error::{SendError, TrySendError};
 use crate::engine::event::Source;
 use crate::engine::lane::{LaneState, WAKE_FLAGS};
@@ -41,7 +43,8 @@ pub(super) struct SharedQueue<T: Send + 'static> {
 
 /// What [`SharedQueue::submit`] did with a value.
 pub(super) enum Submitted<T> {
-    Sent,
+    /// With the number, if the call has asked for it.
+    Sent(Option<Seq>),
     Refused(SendError<T>),
     Queued(Place),
 }
@@ -82,7 +85,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         if self.lane.has_bell() {
             self.shard().try_reserve_own(&self.lane);
         } else {
-            self.shard().pass_for_try(|| self.lock().needs_pass());
+            self.shard().await_pass(|| self.lock().needs_pass());
         }
     }
 
@@ -100,16 +103,36 @@ impl<T: Send + 'static> SharedQueue<T> {
 
     /// Sends a value, or puts it into the queue.
     #[inline(always)]
-    pub(super) fn submit(self: &Arc<Self>, value: T, needs_seq: bool) -> Submitted<T> {
-        if needs_seq {
-            self.shard().sweep_first_messages();
-        }
+    pub(super) fn submit(self: &Arc<Self>, value: T) -> Submitted<T> {
         let mut state = self.lock();
-        match if !needs_seq && state.is_plainly_idle() { state.publish(value) } else { Err(value) }
-        {
+        match if state.is_plainly_idle() { state.publish(value) } else { Err(value) } {
             Ok(flags) => self.finish_send(state, flags).into(),
-            Err(value) => self.look_and_submit(state, value, needs_seq),
+            Err(value) => self.look_and_submit(state, value, false),
         }
+    }
+
+    /// Sends a value, and claims its number. If either needs a wait, the call is queued.
+    pub(super) fn stamp(self: &Arc<Self>, value: T) -> Submitted<T> {
+        self.shard().sweep_first_messages();
+        let mut state = self.look_for_slots(self.lock(), 1);
+        let stamped = match state.publish_and_stamp(value) {
+            Ok(stamped) => stamped,
+            Err(value) => return self.look_and_submit(state, value, true),
+        };
+        if let Some(seq) = stamped.seq {
+            drop(state);
+            stamped.notify(&self.shard, &self.lane);
+            return Submitted::Sent(Some(seq));
+        }
+
+        let place = Place { number: state.served(), needs_seq: true, is_lane_full: false };
+        self.run_effects(
+            state,
+            Effects { wake_flags: stamped.flags, run_pass: true, ..Effects::new() },
+        );
+        self.shard().run_deferred(stamped.deferred);
+        self.flush(None);
+        Submitted::Queued(place)
     }
 
     #[inline(never)]
@@ -244,8 +267,9 @@ impl<T: Send + 'static> SharedQueue<T> {
         // The last pass may have missed what was published since then.
         *has_requested_pass &= !has_moved;
         let requests_pass = !*has_requested_pass
-            && parked_for
-                .is_some_and(|kind| kind != WaitFor::End && !self.shard().task_skips_passes(kind));
+            && parked_for.is_some_and(|policy| {
+                policy != Policy::PLAIN && !self.shard().task_skips_passes(policy)
+            });
         if !has_moved && !requests_pass {
             return false;
         }
@@ -270,26 +294,26 @@ impl<T: Send + 'static> SharedQueue<T> {
         self: &Arc<Self>,
         state: &mut QueueState<T>,
         effects: &mut Effects<T>,
-    ) -> (bool, Option<WaitFor>) {
+    ) -> (bool, Option<Policy>) {
         let parker = self.lane.parker();
         let mut has_moved = state.move_to_lane(effects);
-        while let Some(kind) = state.waits_for().filter(|_| !effects.run_pass) {
-            let is_heavy = match kind {
-                WaitFor::End => false,
-                WaitFor::OwnSeq => {
+        while let Some(policy) = state.waits_for().filter(|_| !effects.run_pass) {
+            let is_heavy = match policy {
+                Policy::PLAIN => false,
+                Policy::OWN_SEQ => {
                     self.lane.announce_seq_wait();
                     false
                 }
                 // Only a member that makes the lane full wakes a broadcaster. Permits count for that.
-                WaitFor::FreeSlots { is_plain: false, .. } => {
+                _ if policy == Policy::free_slots(false) => {
                     self.lane.announce_slot_wait(self.lane.published().0 + state.reserved)
                 }
                 _ => self.lane.announce_slot_wait(self.lane.published().0),
             };
             // The threads that free slots or assign numbers see the waker, or the next look finds what they have done.
-            Shard::park_waker(parker, Waker::from(self.clone()), kind, is_heavy);
+            Shard::park_waker(parker, Waker::from(self.clone()), policy, is_heavy);
             if !state.move_to_lane(effects) {
-                return (has_moved, Some(kind));
+                return (has_moved, Some(policy));
             }
             has_moved = true;
         }
@@ -317,7 +341,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         if run_pass && self.lane.has_bell() {
             self.shard().try_reserve_own(&self.lane);
         } else if run_pass {
-            self.shard().try_pass_for(WaitFor::OwnSeq);
+            self.shard().try_pass();
         }
         if !unread.is_empty() {
             drop_all_catching(unread);
@@ -408,7 +432,7 @@ impl<T: Send + 'static> SharedQueue<T> {
 impl<T> From<Result<(), SendError<T>>> for Submitted<T> {
     #[inline(always)]
     fn from(result: Result<(), SendError<T>>) -> Self {
-        result.map_or_else(Self::Refused, |()| Self::Sent)
+        result.map_or_else(Self::Refused, |()| Self::Sent(None))
     }
 }
 

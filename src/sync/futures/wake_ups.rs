@@ -2,7 +2,7 @@
 
 use std::task::Waker;
 
-use super::wake_task;
+use crate::sync::wake_task;
 
 /// Wakes tasks when it is dropped, which its owner does outside all locks.
 #[derive(Default)]

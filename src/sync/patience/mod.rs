@@ -1,0 +1,314 @@
+//! How long a waiting thread spins, whether it yields, and when it parks. Each thread learns that from its last waits.
+//!
+//! ```text
+//!   a few spins ─▶ a few yields ─▶ lingering: yields for some microseconds more ─▶ park
+//!   └────────────────────────────── polling ─────────────────────────────────┘
+//! ```
+//!
+//! **Polling that fails again and again is left out**, and so is lingering. The thread tries again now and then.
+//!
+//! **Two partners find back to polling together.** If the thread has just woken another one, its try outlasts that
+//! wake-up. The partner then has no thread to wake for its answer, notices that, and tries as well.
+//!
+//! **Slow yields end the yielding for a while**, and the thread spins instead. A yield is the best move if the
+//! partner needs this core. But a thread that computes keeps the core for its whole time slice, and no sender can end
+//! that: the waiter is not parked, so there is nothing to wake.
+//!
+//! **A slow yield has paid if rivals have kept the channel at full speed meanwhile**: other senders, or other workers.
+//! To park in their place would cost a wake-up for each message.
+//!
+//! Time is an argument of each decision, so `tests.rs` has threads in virtual time.
+
+#[cfg(test)]
+mod tests;
+
+use std::cell::RefCell;
+use std::time::{Duration, Instant};
+
+use super::timer::now;
+use super::{Mechanism, SPIN_ROUNDS, YIELD_ROUNDS, back_off, pause, yield_now};
+
+/// About the time of a park and a wake-up.
+const LINGER: Duration = Duration::from_micros(20);
+/// A wake-up can take this long if the core is idle.
+const SLOW_WAKE_UP: Duration = Duration::from_micros(100);
+/// A yield that lasts longer than this has cost a time slice.
+const SLOW_YIELD: Duration = Duration::from_micros(500);
+/// A channel is at full speed with a message in each such time.
+const FULL_SPEED: Duration = Duration::from_nanos(500);
+/// So many pauses take the place of a yield.
+const PAUSES_PER_YIELD: u32 = 16;
+/// After a slow yield, the thread does not yield for this long.
+const BAN_MIN: Duration = Duration::from_millis(2);
+/// Each further ban is so many times as long, up to [`BAN_MAX`].
+const BAN_GROWTH: u32 = 8;
+const BAN_MAX: Duration = Duration::from_secs(1);
+/// After so many quick yields in a row, a slow one can be an accident, such as an interrupt.
+const QUICK_YIELDS_TO_FORGET: u32 = 64;
+/// A thread keeps a habit until that has failed so many times in a row.
+const FAILURES_MAX: u32 = 4;
+/// Then it tries ever more rarely, but at least once in so many waits.
+const RETRY_INTERVAL_MAX: u32 = 128;
+
+thread_local!(static PATIENCE: RefCell<Patience> = const { RefCell::new(Patience::NEW) });
+
+/// What one thread has learned.
+struct Patience {
+    polling: Habit,
+    lingering: Habit,
+    /// The thread does not yield before this time.
+    banned_until: Option<Instant>,
+    next_ban: Duration,
+    /// How many yields have been quick since the last slow one.
+    quick_yields: u32,
+    /// The thread has woken another one since it last parked.
+    has_woken: bool,
+    /// It had done so before that park.
+    had_woken: bool,
+}
+
+/// Counts the waits since a way of waiting has last paid.
+struct Habit(u32);
+
+impl Habit {
+    const PAYING: Self = Self(0);
+
+    #[inline]
+    fn pays(&self) -> bool {
+        self.0 < FAILURES_MAX
+    }
+
+    #[inline]
+    fn is_due(&self) -> bool {
+        self.pays() || self.0.is_power_of_two() || self.0.is_multiple_of(RETRY_INTERVAL_MAX)
+    }
+
+    fn count_park(&mut self) {
+        self.0 = self.0.wrapping_add(1);
+    }
+}
+
+/// What a thread does after a look that has found nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Move {
+    Spin { pauses: u32 },
+    Yield { at: Instant },
+    Park,
+}
+
+/// The part of one wait before the thread parks.
+#[derive(Default)]
+pub(crate) struct Polling {
+    round: u32,
+    has_paused: bool,
+    lingers_since: Option<Instant>,
+    /// The wait has lingered for longer than that pays.
+    is_late: bool,
+}
+
+impl Patience {
+    const NEW: Self = Self {
+        polling: Habit::PAYING,
+        lingering: Habit::PAYING,
+        banned_until: None,
+        next_ban: BAN_MIN,
+        quick_yields: 0,
+        has_woken: false,
+        had_woken: false,
+    };
+
+    /// Chooses the next move of a wait. The first spins are shorter than a read of the time, and do not call `now`.
+    fn next_move(&mut self, wait: &mut Polling, now: impl FnOnce() -> Instant) -> Move {
+        let round = wait.round;
+        wait.round += 1;
+        wait.has_paused = true;
+
+        if self.skip() {
+            return Move::Park;
+        }
+        if round < SPIN_ROUNDS {
+            return Move::Spin { pauses: 1 << round };
+        }
+        let now = now();
+        if round < SPIN_ROUNDS + YIELD_ROUNDS || self.lingers(wait, now) {
+            return self.yield_or_spin(now);
+        }
+        self.lingering.count_park();
+        self.count_park();
+        Move::Park
+    }
+
+    fn skip(&mut self) -> bool {
+        let skips = !self.polls();
+        if skips {
+            self.count_park();
+        }
+        skips
+    }
+
+    #[inline]
+    fn polls(&self) -> bool {
+        self.polling.is_due() || self.had_woken && !self.has_woken && self.is_core_free()
+    }
+
+    fn is_core_free(&self) -> bool {
+        self.quick_yields > 0
+    }
+
+    fn count_park(&mut self) {
+        self.polling.count_park();
+        self.had_woken = std::mem::take(&mut self.has_woken);
+    }
+
+    fn lingers(&self, wait: &mut Polling, now: Instant) -> bool {
+        let is_retry = !self.polling.pays();
+        if !((is_retry || self.lingering.is_due()) && Mechanism::Lingering.is_on()) {
+            return false;
+        }
+        let time = now - *wait.lingers_since.get_or_insert(now);
+        wait.is_late = time >= LINGER;
+        !wait.is_late || is_retry && self.has_woken && self.is_core_free() && time < SLOW_WAKE_UP
+    }
+
+    fn yield_or_spin(&self, now: Instant) -> Move {
+        match self.banned_until {
+            Some(until) if now < until => Move::Spin { pauses: PAUSES_PER_YIELD },
+            _ => Move::Yield { at: now },
+        }
+    }
+
+    /// Judges a yield, during which rivals have moved so many messages.
+    fn note_yield(&mut self, began: Instant, ended: Instant, messages: u32) {
+        let time = ended - began;
+        if time <= SLOW_YIELD || time <= FULL_SPEED * messages {
+            self.quick_yields = self.quick_yields.saturating_add(1);
+            return;
+        }
+        let is_accident = std::mem::take(&mut self.quick_yields) >= QUICK_YIELDS_TO_FORGET
+            && self.banned_until.is_none_or(|until| until + time < began);
+        let ban = if is_accident { Duration::ZERO } else { self.next_ban };
+        self.banned_until = Some(ended + ban);
+        self.next_ban = (ban * BAN_GROWTH).clamp(BAN_MIN, BAN_MAX);
+    }
+
+    #[inline]
+    fn note_success(&mut self, wait: &Polling) {
+        if wait.is_late {
+            return self.count_park();
+        }
+        if wait.has_paused {
+            self.polling = Habit::PAYING;
+        }
+        if wait.lingers_since.is_some() {
+            self.lingering = Habit::PAYING;
+        }
+    }
+}
+
+impl Polling {
+    /// A model has no time, and its threads share their thread-locals. Its waits park at once.
+    pub(crate) const EXISTS: bool = YIELD_ROUNDS > 0;
+
+    /// Begins a wait that leaves out the first spins.
+    pub(crate) fn by_yields() -> Self {
+        Self { round: SPIN_ROUNDS, ..Self::default() }
+    }
+
+    /// Counts a wait without polling, unless polling is due. True if it has counted one.
+    ///
+    /// On a busy core, a wait in a stream still spins for a moment. The scheduler would let a thread that uses no time
+    /// preempt its partner at each wake-up, and the two would take turns every few messages.
+    pub(crate) fn skip(is_stream: bool) -> bool {
+        let (skips, is_free) =
+            PATIENCE.with_borrow_mut(|patience| (patience.skip(), patience.is_core_free()));
+        if skips && is_stream && !is_free {
+            make(Move::Spin { pauses: YIELD_ROUNDS * PAUSES_PER_YIELD }, || 0);
+        }
+        skips
+    }
+
+    /// Spins or yields after a look that has found nothing. False if the thread should park instead.
+    ///
+    /// `traffic` counts the messages of the thread's rivals. Only a yield reads it, since they write its cache line.
+    pub(crate) fn pause(&mut self, traffic: impl Fn() -> u64) -> bool {
+        Self::EXISTS
+            && make(PATIENCE.with_borrow_mut(|patience| patience.next_move(self, now)), traffic)
+    }
+
+    /// Ends a wait that has not had to park.
+    #[inline]
+    pub(crate) fn succeed(self) {
+        PATIENCE.with_borrow_mut(|patience| patience.note_success(&self));
+    }
+}
+
+/// Notes that the calling thread has woken a sleeping one.
+pub(crate) fn note_wake_up() {
+    PATIENCE.with_borrow_mut(|patience| patience.has_woken = true);
+}
+
+/// Makes a move. False if that is to park, which is left to the caller.
+fn make(next: Move, traffic: impl Fn() -> u64) -> bool {
+    match next {
+        Move::Spin { pauses } => (0..pauses).for_each(|_| pause()),
+        Move::Yield { at } => {
+            let before = traffic();
+            yield_now();
+            let messages = traffic().saturating_sub(before) as u32;
+            PATIENCE.with_borrow_mut(|patience| patience.note_yield(at, now(), messages));
+        }
+        Move::Park => return false,
+    }
+    true
+}
+
+/// Spins for a moment until `has_news`, which has to be as cheap as a few loads. False if the moment is over before, or
+/// if polling has not paid lately.
+#[inline(always)]
+pub(crate) fn spin_until(mut has_news: impl FnMut() -> bool) -> bool {
+    if !PATIENCE.with_borrow(|patience| patience.polls()) {
+        return false;
+    }
+    for looks in 0..super::FAST_PATH_POLLS {
+        if has_news() {
+            Polling { has_paused: looks > 0, ..Polling::default() }.succeed();
+            return true;
+        }
+        pause();
+    }
+    false
+}
+
+/// The wait for another thread that has only a few instructions left to do, and wakes no waiter afterwards.
+#[derive(Default)]
+pub(crate) struct Backoff {
+    attempts: u32,
+}
+
+impl Backoff {
+    /// [Backs off](back_off), a little longer each time.
+    pub(crate) fn wait(&mut self) {
+        back_off(self.attempts);
+        self.attempts = self.attempts.saturating_add(1);
+    }
+}
+
+/// [Backs off](Backoff) for as long as another thread `is_busy`.
+pub(crate) fn back_off_while(mut is_busy: impl FnMut() -> bool) {
+    let mut backoff = Backoff::default();
+    while is_busy() {
+        backoff.wait();
+    }
+}
+
+/// Lets other threads catch up with this one, by the shortest sleep.
+pub(crate) fn give_way() {
+    back_off(super::tuning::SPINNING_ATTEMPTS);
+}
+
+/// Leaves a lock free for a moment, for threads on other cores. Keeps the core, so a send or a task's poll may call it.
+pub(crate) fn step_aside() {
+    if Polling::EXISTS {
+        make(Move::Spin { pauses: PAUSES_PER_YIELD }, || 0);
+    }
+}

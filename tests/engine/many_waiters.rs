@@ -1,0 +1,120 @@
+//! Many tasks wait for the same thing. Some of them give up, and each of the others is woken once.
+
+use std::pin::Pin;
+use std::task::Waker;
+use std::time::Duration;
+
+use mainspring::{Drive, Engine, parts};
+
+use crate::support::executors::{block_on, counter, poll_until_asleep};
+
+const WAITERS: usize = 300;
+
+/// Parks the futures, and drops two of each three, in a random order. Returns the others with their indices.
+fn park_and_thin_out<F: Future>(
+    futures: impl Iterator<Item = F>,
+    waker: &Waker,
+) -> Vec<(usize, Pin<Box<F>>)> {
+    let mut parked = Vec::from_iter(futures.map(Box::pin).enumerate());
+    parked.iter_mut().for_each(|(_, future)| poll_until_asleep(future, waker));
+    fastrand::Rng::with_seed(85).shuffle(&mut parked);
+    parked.truncate(WAITERS / 3);
+    parked.sort_by_key(|(index, _)| *index);
+    parked
+}
+
+#[test]
+fn one_pass_wakes_all_members() {
+    let engine = Engine::new();
+    let mut speaker = engine.group::<u8>().broadcaster();
+    let mut members = Vec::from_iter((0..WAITERS).map(|_| speaker.group().subscribe()));
+    let (waker, woken) = counter();
+    let parked = park_and_thin_out(members.iter_mut().map(|it| it.recv_async()), &waker);
+
+    let (passes, wake_ups, yields) = (engine.stats().passes, woken.count(), parts::yields());
+    speaker.send(7).unwrap();
+    assert_eq!(woken.count() - wake_ups, parked.len());
+    assert_eq!((engine.stats().passes, parts::yields()), (passes + 1, yields));
+}
+
+#[test]
+fn an_outbox_wakes_a_target_without_a_pass_and_sweeps_now_and_then() {
+    let engine = Engine::new();
+    let (mut out, mut rx) = (engine.outbox(), engine.receiver());
+    let target = out.add(&rx.address()).unwrap();
+    let (mut unread, _never_reads) = engine.channel();
+    unread.send(0).unwrap();
+    let (waker, woken) = counter();
+
+    let passes = engine.stats().passes;
+    for value in 0..200 {
+        let mut receiving = rx.recv_async();
+        poll_until_asleep(&mut receiving, &waker);
+        let before = woken.count();
+        out.try_send(target, value).unwrap();
+        assert_eq!(woken.count(), before + 1);
+        assert_eq!(block_on(receiving).unwrap().1, value);
+    }
+    assert_eq!(engine.stats().passes, passes + 1, "only the first message needs one");
+    assert_eq!(engine.clock().now().get(), 201);
+}
+
+#[test]
+fn a_state_and_a_close_wake_all_readers_without_a_pass_of_theirs() {
+    let engine = Engine::new();
+    let slot = engine.slot();
+    let mut readers = vec![slot.latest(); WAITERS];
+    for closes in [false, true] {
+        readers.iter_mut().for_each(|reader| _ = reader.read());
+        let (passes, (waker, woken)) = (engine.stats().passes, counter());
+        let parked = park_and_thin_out(readers.iter_mut().map(|it| it.changed()), &waker);
+        assert_eq!(engine.stats().passes, passes);
+
+        let before = woken.count();
+        if closes {
+            drop(engine.close(Duration::ZERO));
+        } else {
+            slot.publisher().publish(7).unwrap();
+        }
+        assert_eq!(woken.count() - before, parked.len());
+        assert!(parked.into_iter().all(|(_, changed)| block_on(changed).is_err() == closes));
+    }
+}
+
+#[test]
+fn workers_that_remain_keep_their_order() {
+    let (mut tx, rx) = Engine::new().channel();
+    let workers = vec![rx.into_shared(); WAITERS];
+    let parked = park_and_thin_out(workers.iter().map(|it| it.recv_async()), Waker::noop());
+    parked.iter().for_each(|(index, _)| tx.send(*index).unwrap());
+    for (index, receiving) in parked.into_iter().rev() {
+        assert_eq!(block_on(receiving).unwrap().1, index);
+    }
+}
+
+#[test]
+fn senders_that_remain_keep_their_order() {
+    let (tx, mut rx) = Engine::builder().capacity(1).build().unwrap().channel();
+    let tx = tx.into_shared();
+    tx.send(WAITERS).unwrap();
+    let parked = park_and_thin_out((0..WAITERS).map(|index| tx.send_async(index)), Waker::noop());
+    rx.recv().unwrap();
+    for (index, sending) in parked {
+        assert_eq!(rx.try_recv().unwrap().1, index);
+        block_on(sending).unwrap();
+    }
+    assert_eq!(tx.try_send(0), Ok(()));
+}
+
+/// The hook may wake the task that waits.
+#[test]
+fn a_parked_reader_calls_the_hook_of_a_manual_drive_only_once() {
+    let (waker, woken) = counter();
+    let hook = waker.clone();
+    let engine =
+        Engine::builder().drive(Drive::manual(move || hook.wake_by_ref())).build().unwrap();
+    let slot = engine.slot::<u8>();
+    let mut latest = slot.latest();
+    poll_until_asleep(&mut Box::pin(latest.changed()), &waker);
+    assert_eq!(woken.count(), 1);
+}
