@@ -32,11 +32,14 @@ Examples:
   cargo perf all --full --report out            all scenarios, peers and payloads, which takes long
   cargo perf report out/results.json --report out    writes the report again from saved results
   cargo perf count forms                        instructions for each form of receiving, and its limit
+  cargo perf busy                               blocking calls beside threads that compute (Linux)
+  cargo perf cores                              one engine on more and more cores
+  cargo perf journal --busy 2                   the journal beside two threads that compute
   cargo perf membership                         clusters of foca and of mainspring, simulated
 
 perf/figures measures what docs/performance.md shows. For engine, ordered, node, feed, sp, objects,
-c, journal, supervise, membership and route, PERF_STORE=DIR stores the figures, and PERF_SECONDS=N
-begins no round after N seconds.
+c, journal, busy, cores, supervise, membership and route, PERF_STORE=DIR stores the figures, and
+PERF_SECONDS=N begins no round after N seconds.
 
 Exit status: 0 if all runs succeeded, 1 if a run failed (lost messages, a wrong sum, a hang) or was
 interrupted, 2 if the command line is wrong.";
@@ -113,6 +116,11 @@ pub(crate) enum Command {
         #[arg(long, value_name = "N", default_value_t = 21, value_parser = value_parser!(u32).range(1..=1000))]
         rounds: u32,
     },
+    /// Measures blocking calls beside threads that compute, and on one core.
+    #[cfg(target_os = "linux")]
+    Busy(crate::busy::Args),
+    /// Measures how many messages one engine orders for 1 to n threads, each with a channel of its own.
+    Cores(crate::cores::Args),
     /// Compares the membership of clusters with foca's, on a simulated network.
     Membership(MembershipArgs),
     /// Compares nodes with plain connections, on the loopback interface.
@@ -144,6 +152,9 @@ pub(crate) enum Command {
     Journal {
         #[arg(default_value_t = 15, help = "How often each log has its turn")]
         rounds: u32,
+        /// Runs beside so many threads that only compute.
+        #[arg(long, value_name = "THREADS", default_value_t = 0, value_parser = value_parser!(u32).range(0..=1024))]
+        busy: u32,
     },
     /// Compares the C interface with Rust and with libzmq. Needs libzmq installed.
     C {

@@ -183,6 +183,11 @@ pub(crate) trait Order: Contender {
     ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>>;
 }
 
+/// A channel whose sender learns the sequence number of each message before its send returns.
+pub(crate) trait Stamped: Contender {
+    fn stamped<T: Message>(&self, load: &Load) -> (impl Sender<T>, impl Receiver<T>);
+}
+
 /// A total order that is split by key among [`WORKERS`] threads, and restored for one receiver.
 pub(crate) trait Reorder: Contender {
     fn reorder<T: Message + Ord>(

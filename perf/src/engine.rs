@@ -80,6 +80,7 @@ const ORDERED: Cases = &[
     (case("group-visit"), "a member joins 100 others for one message", &[TokioBroadcast]),
     (case("polled-stages"), "three stages; the peer chains three channels", &[Crossbeam]),
     (case("stage-trip").per(TRIP), "a round trip through a stage on another thread", &[Crossbeam]),
+    (case("stamped"), "`send_stamped` to another thread; the peer counts under a mutex", &[MutexCrossbeam]),
     (case("workers"), "a job for four tasks that share a receiver, and its answer", &[AsyncChannel]),
     (case("beside-clock").setting(BESIDE_WAITER), "a stream, while a thread waits for the clock", &[]),
 ];

@@ -24,11 +24,17 @@
 //! 6. [`mod@format`], [`tables`], [`pictures`] and [`report`]: the output. [`cli`]: the options.
 //! 7. The parts of the manual: [`engine`], [`latency`], [`hot`], [`mod@node`], [`feed`],
 //!    [`idle_nodes`], [`supervise`], [`route`], and [`membership`], whose clusters are simulated.
+//! 8. Two limits: many [`cores`], and `busy` ones. The latter needs the `affinity` of Linux.
 
 mod ablation;
+#[cfg(target_os = "linux")]
+mod affinity;
+#[cfg(target_os = "linux")]
+mod busy;
 mod child;
 mod cli;
 mod contenders;
+mod cores;
 mod count;
 mod engine;
 mod failure;
@@ -108,6 +114,9 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
         Command::Mechanisms(effort) => ablation::run_for_manual(effort, out)?,
         Command::Latency(effort) => latency::run(effort, out)?,
         Command::Bytes { rounds } => hot::run(rounds as usize, out)?,
+        #[cfg(target_os = "linux")]
+        Command::Busy(args) => busy::run(&args, out)?,
+        Command::Cores(args) => cores::run(&args, out)?,
         Command::Route(args) => route::run(&args, out)?,
         Command::Membership(args) => membership::run(args.seeds, out)?,
         Command::Node(args) if args.distance => node::run_distance(out)?,
@@ -132,7 +141,9 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
             "libzmq3-dev libnng-dev libnanomsg-dev",
         )?,
         Command::C { rounds } => run_apart("c", &[rounds.into()], "libzmq3-dev")?,
-        Command::Journal { rounds } => run_apart("journal", &[rounds.into()], "gcc")?,
+        Command::Journal { rounds, busy } => {
+            run_apart("journal", &[rounds.into(), busy.into()], "gcc")?;
+        }
         Command::Objects { rounds } => run_apart("objects", &[rounds.into()], "libssl-dev")?,
     }
     Ok(())

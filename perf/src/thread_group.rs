@@ -157,6 +157,18 @@ pub(crate) fn sum_up<R>(found: Vec<Timed<R>>) -> (Duration, Vec<R>) {
     (took, found.into_iter().map(|timed| timed.result).collect())
 }
 
+/// Repeats `step` until `time` is over, at least once, and drops it. Adds up the numbers of messages that it returns.
+pub(crate) fn repeat_for(time: Duration, mut step: impl FnMut() -> Result<u64>) -> Result<u64> {
+    let began = Instant::now();
+    let mut messages = 0;
+    loop {
+        messages += step()?;
+        if began.elapsed() >= time {
+            return Ok(messages);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -35,7 +35,7 @@ fn rows(scenario: &str) -> usize {
         "idle-wakeup" => 3 * 10,
         "latency-under-load" => 4 * 5 * 12,
         "bystander" => 2,
-        "own-channels" => 2,
+        "own-channels" | "stamped" => 2,
         "suspended-neighbour" => 3 * 2 * 2,
         "marks" => 2 * 3,
         "publishes" => 3 * (4 + 2 * 2),
@@ -70,7 +70,7 @@ fn each_scenario_has_its_rows() {
     let scenarios = list.lines().take_while(|line| !line.is_empty());
     let scenarios = scenarios.filter(|line| !line.starts_with(' '));
     let names: Vec<_> = scenarios.filter_map(|line| line.split_whitespace().next()).collect();
-    assert_eq!(names.len(), 64 + 2 * usize::from(cfg!(target_os = "linux")), "{list}");
+    assert_eq!(names.len(), 65 + 2 * usize::from(cfg!(target_os = "linux")), "{list}");
     for name in names {
         let start = format!("| {name} ");
         let found = tables.lines().filter(|line| line.starts_with(&start)).count();
@@ -146,6 +146,10 @@ fn a_wrong_argument_ends_with_status_2() {
         "targets merge",
         "ablation x",
         "count x",
+        "busy x",
+        "busy --rounds 0",
+        "cores --threads 0",
+        "journal --busy x",
     ];
     for args in wrong {
         assert_eq!(perf(&args.split(' ').collect::<Vec<_>>()).status.code(), Some(2), "{args}");
@@ -167,7 +171,11 @@ fn record_of(args: &[&str]) -> Vec<serde_json::Value> {
     command.args(args).env("PERF_STORE", folder.path()).env("PERF_SECONDS", "0");
     let output = command.output().expect("perf runs");
     assert!(output.status.success(), "{output:?}");
-    let part = if args[0] == "mechanisms" { "ablation" } else { args[0] };
+    let part = match args {
+        ["mechanisms", ..] => "ablation",
+        ["busy", "calls", ..] => "busy-calls",
+        _ => args[0],
+    };
     let text = std::fs::read_to_string(folder.path().join(format!("{part}.jsonl")));
     let lines = text.expect("a record");
     let lines: Vec<serde_json::Value> = lines.lines().map(|it| it.parse().expect("JSON")).collect();
@@ -236,6 +244,39 @@ fn the_record_of_single_messages_has_its_highlights_and_the_stream_without_a_wai
     let record = stored(&["ordered", "--quick"]);
     assert_has_each(&record, gauge::SINGLES);
     assert_eq!(record.iter().filter(|it| it["peer"] == "mainspring, alone").count(), 1);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn each_row_of_a_busy_channel_has_both_peers() {
+    let record = stored(&["busy", "channel", "--quick"]);
+    let peers = Vec::from_iter(record.iter().filter_map(|it| it["peer"].as_str()));
+    assert_eq!(peers, ["std-mpsc", "crossbeam-channel"].repeat(9));
+}
+
+/// The program fails if a wait misses an event, or does not end.
+#[cfg(target_os = "linux")]
+#[test]
+fn each_blocking_call_has_three_percentiles() {
+    let record = record_of(&["busy", "calls", "--quick"]);
+    let measured = record.iter().filter(|it| it["figures"][0]["ours"][1].as_f64() > Some(0.0));
+    let cases = Vec::from_iter(measured.filter_map(|it| it["peer"].as_str()));
+    assert_eq!(cases, ["p50", "p90", "p99"].repeat(10));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn busy_shows_only_the_selected_rows() {
+    let tables = stdout(&perf(&["busy", "busy-p99", "merge", "--quick"]));
+    let names = tables.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+    assert!(names.eq(["busy-p99", "merge"]), "{tables}");
+}
+
+#[test]
+fn one_engine_is_compared_for_each_burst_and_each_number_of_threads() {
+    let record = stored(&["cores", "--threads", "1,3", "--quick"]);
+    let peers = Vec::from_iter(record.iter().filter_map(|it| it["peer"].as_str()));
+    assert_eq!(peers, ["an engine for each thread", "a bare `fetch_add`"].repeat(3 * 2));
 }
 
 fn assert_has_each(record: &[serde_json::Value], highlights: &[gauge::Highlight]) {

@@ -12,7 +12,9 @@
 //! 2. `placement`: near and far cores. `figure`: the rounds of one placement, their verdict, and when they are void.
 //! 3. `record`: the stored figures of one part of the manual. `tally`: collects them.
 //! 4. `text`, `table`, `headline`, `plot` and `latency`: the output. `manual`: where it stands.
+//! 5. `computing`: threads that keep the cores busy during a run.
 
+mod computing;
 mod figure;
 mod headline;
 mod latency;
@@ -26,6 +28,7 @@ mod table;
 mod tally;
 mod text;
 
+pub use computing::beside_computing;
 pub use figure::{Better, Figure, ROUNDS_MIN, Sample, Verdict};
 pub use headline::{HANDLES, HIGHLIGHTS, Highlight, SINGLES};
 pub use latency::{RATES, latency_measure};

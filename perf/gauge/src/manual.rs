@@ -17,9 +17,12 @@ const PLOT: &str = "docs/speed.svg";
 const LATENCY_PLOT: &str = "docs/latency.svg";
 
 /// Each of these parts has a record, and a table in [`PERFORMANCE`]. The part `latency` has a form of its own.
-const PARTS: [&str; 18] = [
+const PARTS: [&str; 21] = [
     "engine",
     "ordered",
+    "busy",
+    "busy-calls",
+    "cores",
     "ablation",
     "bytes",
     "journal",

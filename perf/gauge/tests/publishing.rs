@@ -20,6 +20,9 @@ impl Repository {
         let parts = [
             "engine",
             "ordered",
+            "busy",
+            "busy-calls",
+            "cores",
             "ablation",
             "latency",
             "bytes",

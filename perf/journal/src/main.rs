@@ -1,4 +1,5 @@
-//! `cargo perf journal`: the journal beside other durable logs. The argument is how many rounds, 15 by default.
+//! `cargo perf journal`: the journal beside other durable logs. The first argument is how many rounds, 15 by default.
+//! The second is how many threads compute beside each run, none by default.
 //!
 //! The files are in `target`, or in the folder `PERF_DISK`. That has to be a real disk: in memory, a sync is free.
 //! [`logs`] has the contenders. They take turns, each with a new folder, and each round passes over all trials.
@@ -16,6 +17,8 @@ use gauge::{Better, Measure, Probe, Sample, Tally};
 use logs::{Bare, Log, Okaywal, Ours, OursTyped, RaftEngine};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
+
+const USAGE: &str = "usage: cargo perf journal [ROUNDS] [--busy THREADS]";
 
 const METHOD: &str = "Each contender syncs each batch to the same disk. Our messages are arrays, unless a row names \
     another type; the struct has six fields, and stands beside 64 bytes. In a stream, ours is timed from `send` to a \
@@ -102,12 +105,20 @@ fn main() -> Result {
     let rounds = match std::env::args().nth(1).map(|it| it.parse()) {
         None => 15,
         Some(Ok(rounds @ 1..=1000)) => rounds,
-        _ => return Err("usage: cargo perf journal [ROUNDS]".into()),
+        _ => return Err(USAGE.into()),
+    };
+    let computing: usize = match std::env::args().nth(2).map(|it| it.parse()) {
+        None => 0,
+        Some(Ok(threads @ 0..=1024)) => threads,
+        _ => return Err(USAGE.into()),
     };
     let disk = std::env::var_os("PERF_DISK").map_or_else(|| "target".into(), PathBuf::from);
     fs::create_dir_all(&disk)?;
 
-    let mut tally = Tally::new("journal", METHOD.into())?;
+    let mut tally = match computing {
+        0 => Tally::new("journal", METHOD.into())?,
+        _ => Tally::new("journal-busy", format!("{METHOD} Threads that compute: {computing}."))?,
+    };
     for peer in ["okaywal", "raft-engine"] {
         tally.version(peer, gauge::locked_version(include_str!("../Cargo.lock"), peer));
     }
@@ -118,7 +129,8 @@ fn main() -> Result {
             for index in gauge::in_turn(round, contenders.len()) {
                 let (name, log) = contenders[index];
                 let folder = tempfile::tempdir_in(&disk)?;
-                let (value, line_ns) = probe.around(|| trial.run(log, folder.path()));
+                let run = || trial.run(log, folder.path());
+                let (value, line_ns) = probe.around(|| gauge::beside_computing(computing, run));
                 tally.add(trial.measure(), name, Sample { value: value?, line_ns: Some(line_ns) });
 
                 // The next contender must not pay for the deletion.

@@ -10,14 +10,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{io, thread};
-
-use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
 use super::{Figures, Load, flow, per};
+use crate::affinity::{self, pin};
 use crate::contenders::{Pair, Sender};
-use crate::failure::{Failure, Result};
 use crate::message::{Expected, Message, values};
 use crate::thread_group::ThreadGroup;
 
@@ -33,17 +31,18 @@ pub(super) fn bystander<C: Pair, T: Message>(load: &Load) -> Figures {
     let (mut sender, mut receiver) = contender.pair::<T>(load)?;
     let values = values(0, load.messages_each(1));
     let expected = Expected::of::<T>([values.clone()]);
-    let (first_core, last_core) = cores()?;
+    let cores = affinity::allowed()?;
+    let (first_core, last_core) = (cores[0], cores[cores.len() - 1]);
     let over = Arc::new(AtomicBool::new(false));
 
     let mut threads = ThreadGroup::new(3, load.spin_up);
     let is_over = over.clone();
     threads.spawn("bystander", move |barrier| {
-        pin(first_core)?;
+        pin(&[first_core])?;
         barrier.measure(|| Ok(gaps(&is_over)))
     })?;
     threads.spawn("sender", move |barrier| {
-        pin(last_core)?;
+        pin(&[last_core])?;
         barrier.measure(|| {
             for value in values {
                 thread::sleep(PAUSE);
@@ -53,7 +52,7 @@ pub(super) fn bystander<C: Pair, T: Message>(load: &Load) -> Figures {
         })
     })?;
     threads.spawn("receiver", move |barrier| {
-        pin(last_core)?;
+        pin(&[last_core])?;
         let received = barrier.measure(|| {
             flow::receive(&mut receiver, expected, 1)?;
             Ok(Duration::ZERO)
@@ -77,17 +76,4 @@ fn gaps(is_over: &AtomicBool) -> Duration {
         before = now;
     }
     lost
-}
-
-/// The first and the last core that the process may use.
-fn cores() -> Result<(usize, usize)> {
-    let allowed = sched_getaffinity(None).map_err(io::Error::from)?;
-    let cores = || (0..CpuSet::MAX_CPU).filter(|&core| allowed.is_set(core));
-    cores().next().zip(cores().next_back()).ok_or_else(|| Failure::set_up("there is no core"))
-}
-
-fn pin(core: usize) -> Result<()> {
-    let mut only = CpuSet::new();
-    only.set(core);
-    Ok(sched_setaffinity(None, &only).map_err(io::Error::from)?)
 }

@@ -12,7 +12,7 @@ use super::disturbed::{
 use super::groups::Access::{ByRef, ByValue};
 use super::groups::{broadcast, chosen, staged, work_queue};
 use super::mesh::mesh;
-use super::orders::{log_pipeline, marks, publishes, total_order};
+use super::orders::{log_pipeline, marks, publishes, stamped, total_order};
 use super::polling::{channels, empty_poll, polled_stream, polled_trip};
 use super::singles::{
     events, group_visit, merge_of, polled_broadcast, polled_stages, progress, stage_trip,
@@ -140,6 +140,8 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(polled_stages(3), word: Crossbeam)),
     single("stage-trip", 30_000, "a round trip through a stage on another thread to the stage behind it; both poll",
         runs!(stage_trip(), word: Crossbeam)),
+    single("stamped", 200_000, "one to one; the sender learns the sequence number of each message (send_stamped)",
+        runs!(stamped(), word: MutexCrossbeam)),
     batched("total-order", 1_000_000,
         "four senders, one receiver; the messages have consecutive sequence numbers",
         runs!(total_order(1), any: Thread Yield ReceiverSequencer ORDERS)),
