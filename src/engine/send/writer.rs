@@ -157,7 +157,7 @@ impl<T: Send + 'static> Writer<T> {
         Stamped { seq: seq.map(Seq::new), flags, deferred }
     }
 
-    /// Publishes a value whose sequence number the caller waits for. Returns the flags to [notify](Self::notify) for.
+    /// Publishes a value whose sequence number the caller waits for. Returns the wake-up flags that it has found.
     ///
     /// If the receiver leaves before the value has its number, the receiver keeps the value in the lane, and
     /// [`finish_seq_wait`](Self::finish_seq_wait) takes it back.
