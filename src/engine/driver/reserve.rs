@@ -82,7 +82,7 @@ impl Shard {
             lane.numbered() == position
         };
         let last = cell.claim(self.clock(), 1, is_next)?;
-        lane.note_own(position + 1, last.get());
+        lane.note_numbered(position + 1, last.get());
         reserver.open = Some((reservation, position + 1));
         Some(Reserved::Claimed(self.finish_claim(Some(last))))
     }

@@ -17,7 +17,7 @@ use super::LaneState;
 use crate::engine::clock::{ClockCell, RangeCell, SeqState};
 use crate::engine::wait::{CombiningGuard, CombiningLock, Node, Stack, Taken};
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Count, FURTHER_CELLS, Ordering, Ordering::Relaxed, SPARE_RESERVATIONS};
+use crate::sync::{Arc, Count, FURTHER_CELLS, Ordering::Relaxed, SPARE_RESERVATIONS};
 
 /// The numbers for the messages of one source from the position `start` on, and before `end`.
 #[derive(Debug, Default)]
@@ -127,18 +127,16 @@ impl LaneState {
         if reservation.at > 0 && reservation.start == self.assigned_relaxed() {
             self.reserved.first_at.raise(reservation.at);
         }
-        // Relaxed: released below.
-        self.reserved.last_seq.fetch_max(last, Relaxed);
-        self.reserved.end.fetch_max(reservation.end, publishing());
+        self.note_numbered(reservation.end, last);
     }
 
-    /// Notes that the writer has claimed the number `last` for the message before the position `end`. It holds its
-    /// lock, so no other thread can note a later one.
+    /// Notes that the message before the position `end` has got the number `last` by a reservation.
     #[inline]
-    pub(crate) fn note_own(&self, end: u64, last: u64) {
+    pub(crate) fn note_numbered(&self, end: u64, last: u64) {
         // Relaxed: released below.
-        self.reserved.last_seq.store(last, Relaxed);
-        self.reserved.end.store(end, publishing());
+        self.reserved.last_seq.fetch_max(last, Relaxed);
+        // Release: pairs with `numbered`.
+        self.reserved.end.fetch_max(end, ord!("lane.reserved.publish", Release));
     }
 
     /// With timestamps: when the oldest message got its number that is reserved, and not handed out.
@@ -216,13 +214,6 @@ impl LaneState {
     pub(crate) fn return_spare(&self, node: ReservationNode) {
         self.reserved.returned.push(node);
     }
-}
-
-/// Returns the ordering with which a reserved position is noted.
-#[inline(always)]
-fn publishing() -> Ordering {
-    // Release: pairs with `numbered`.
-    ord!("lane.reserved.publish", Release)
 }
 
 impl Reserver {
