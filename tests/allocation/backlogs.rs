@@ -231,3 +231,16 @@ fn memory_returns_after_ends_are_dropped() {
     let each = [of_channels, of_senders, of_members].map(|bytes| bytes / COUNT as isize);
     assert!(each.iter().all(|&bytes| bytes <= 100), "{each:?} bytes stay for each");
 }
+
+#[test]
+fn a_backlog_of_stamped_messages_leaves_only_small_spares() {
+    let (mut tx, mut rx) = Engine::new().channel::<u8>();
+    let mut round = |len| {
+        (0..len).for_each(|_| _ = tx.send_stamped(0).unwrap());
+        assert_eq!(read_all(&mut rx), len);
+    };
+    [1, 8, 8].into_iter().for_each(&mut round);
+    let bytes = kept_by(|| [1000, 1].into_iter().for_each(&mut round));
+    assert!(bytes < 1100, "{bytes} bytes");
+    assert_eq!(asked_by(|| (1..=8).for_each(&mut round)), (0, 0));
+}

@@ -282,7 +282,7 @@ impl Spares {
         for (nth, mut node) in std::iter::from_fn(|| taken.next_node()).enumerate() {
             match (node.value.owner, node.value.lane.take()) {
                 (SpareOwner::PreparedWriter, Some(lane)) => lane.return_spare(node),
-                _ if nth >= SPARE_RESERVATIONS => {}
+                _ if nth >= SPARE_RESERVATIONS || !node.value.reservation.further.is_empty() => {}
                 (SpareOwner::Writer, Some(lane)) => lane.return_spare(node),
                 _ => self.listed.push(node),
             }

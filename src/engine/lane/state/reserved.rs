@@ -82,8 +82,8 @@ pub(crate) struct Reserver {
     spares: Taken<ListedReservation>,
     /// The writer's last reservation, if that has further cells, and the position of the message for the next one.
     pub(crate) open: Option<(Arc<Reservation>, u64)>,
-    /// The writer has run out of spares for single messages.
-    was_ahead: bool,
+    /// How many of its last reservations were for a single message each.
+    singles: usize,
 }
 
 impl LaneState {
@@ -235,26 +235,28 @@ impl Reserver {
 
     /// Returns memory for a reservation of this lane.
     ///
-    /// If the writer has to allocate that, it is ahead of its receiver. From then on, each reservation that `may_grow`
-    /// has further cells.
-    pub(crate) fn take_spare(&mut self, lane: &LaneState, may_grow: bool) -> ReservationNode {
-        let mut node = self.spares.next_node().unwrap_or_else(|| {
+    /// If the writer has used up its spares for single messages, it is far ahead of its receiver. It then gets a
+    /// reservation with further cells, which does not become a spare.
+    pub(crate) fn take_spare(&mut self, lane: &LaneState, is_single: bool) -> ReservationNode {
+        self.singles = if is_single { self.singles.saturating_add(1) } else { 0 };
+        let spare = self.spares.next_node().or_else(|| {
             self.spares = lane.reserved.returned.take();
-            self.spares.next_node().unwrap_or_else(|| {
-                self.was_ahead |= may_grow;
-                Node::new(ListedReservation { owner: SpareOwner::Writer, ..Default::default() })
-            })
+            self.spares.next_node()
         });
-        let ListedReservation { reservation, owner, .. } = &mut node.value;
-        if self.was_ahead
-            && may_grow
-            && *owner == SpareOwner::Writer
-            && reservation.further.is_empty()
-        {
-            let further = (0..FURTHER_CELLS).map(|_| RangeCell::default()).collect();
-            *reservation = Arc::new(Reservation { further, ..Default::default() });
-        }
-        node
+        spare.unwrap_or_else(|| {
+            let waiting = || lane.reserved_end().saturating_sub(lane.assigned_relaxed());
+            let is_far_ahead = self.singles > SPARE_RESERVATIONS
+                && (SPARE_RESERVATIONS == 0 || waiting() >= SPARE_RESERVATIONS as u64);
+            let cells = if is_far_ahead { FURTHER_CELLS } else { 0 };
+            let further = (0..cells).map(|_| RangeCell::default()).collect();
+            let reservation = Arc::new(Reservation { further, ..Default::default() });
+            Node::new(ListedReservation {
+                reservation,
+                lane: None,
+                id: 0,
+                owner: SpareOwner::Writer,
+            })
+        })
     }
 }
 
@@ -264,10 +266,7 @@ impl ListedReservation {
     pub(crate) fn fill(&mut self, start: u64, end: u64, at: u64) -> Arc<Reservation> {
         let new = |further| Reservation { start, end, at, numbers: RangeCell::default(), further };
         match Arc::get_mut(&mut self.reservation) {
-            Some(place) => {
-                place.further.fill_with(RangeCell::default);
-                *place = new(std::mem::take(&mut place.further));
-            }
+            Some(place) => *place = new(std::mem::take(&mut place.further)),
             None => self.reservation = Arc::new(new(Box::default())),
         }
         self.reservation.clone()

@@ -13,7 +13,7 @@
 //! Nothing tells that a future was forgotten. So if another call wants a message meanwhile, a timer takes back each
 //! offer that has stayed open for [`OFFER_TIME`](crate::sync::OFFER_TIME). The future calls again when it is polled.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Condition, Passes, Policy};
@@ -114,7 +114,7 @@ pub(super) struct QueueState<T: Send + 'static> {
     pub(super) tries: Vec<Rank>,
     offers: BTreeMap<Rank, Offer<T>>,
     /// Messages that no call has taken. They come before all others.
-    pub(super) returned: VecDeque<(Seq, T)>,
+    pub(super) returned: BTreeMap<Seq, T>,
     pub(super) is_timer_set: bool,
     /// The receiver has closed, and has no message left.
     pub(super) has_ended: bool,
@@ -137,7 +137,7 @@ impl<T: Send + 'static> QueueState<T> {
             ranked: 0,
             tries: Vec::new(),
             offers: BTreeMap::new(),
-            returned: VecDeque::new(),
+            returned: BTreeMap::new(),
             is_timer_set: false,
             has_ended: false,
             serve_again: false,
@@ -148,14 +148,13 @@ impl<T: Send + 'static> QueueState<T> {
     }
 
     /// Returns a message that no call has taken.
-    pub(super) fn give_back(&mut self, message: (Seq, T)) {
-        let index = self.returned.partition_point(|(seq, _)| *seq < message.0);
-        self.returned.insert(index, message);
+    pub(super) fn give_back(&mut self, (seq, value): (Seq, T)) {
+        self.returned.insert(seq, value);
     }
 
     /// Takes a returned message for a new call, unless an earlier call waits for it.
     pub(super) fn take_returned(&mut self) -> Option<(Seq, T)> {
-        let message = if self.calls.is_empty() { self.returned.pop_front()? } else { return None };
+        let message = if self.calls.is_empty() { self.returned.pop_first()? } else { return None };
         self.endpoint.pass_on();
         Some(message)
     }

@@ -151,7 +151,7 @@ impl<T: Send + 'static> WorkQueue<T> {
         }
         let call = state.add_call(kind, Some(stream.rank));
         if has_offer && let Some(waiting) = state.calls.remove(&call.rank) {
-            let oldest = state.returned.pop_front().expect("the offer was just returned");
+            let oldest = state.returned.pop_first().expect("the offer was just returned");
             state.hand_out(&waiting, Ok(oldest));
         }
         drop(state);
@@ -388,7 +388,7 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
                 state.receiver = self.receiver.take();
                 return;
             }
-            if let Some(message) = state.returned.pop_front() {
+            if let Some(message) = state.returned.pop_first() {
                 finish_first(state, Ok(message));
                 continue;
             }
