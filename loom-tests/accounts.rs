@@ -133,7 +133,6 @@ fn a_join_beside_a_receiver_that_closes_and_goes_fails() {
     assert!(!(joiner.join().unwrap().0 && has_closed));
 }
 
-/// Until the refusal, the receiver's cursor keeps each slot of the lane.
 fn a_refused_join_blocks_no_broadcaster() {
     let engine = Engine::builder().capacity(1).drive(Drive::manual(|| {})).build().unwrap();
     let ((tx, rx), room) = (engine.channel::<u64>(), engine.group());

@@ -83,6 +83,7 @@ fn a_parked_receiver_that_joins_misses_no_broadcast() {
     let address = joining.address();
     out.add(&member.address()).unwrap();
     out.add(&address).unwrap();
+    mainspring::parts::let_stream(&all, false);
     all.send(1).unwrap();
     member.recv().unwrap();
     let mut receiving = pin!(joining.recv_async());

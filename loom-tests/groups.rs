@@ -25,7 +25,7 @@ models! {
     blocked_broadcaster_wakes_for_a_new_member, 2, 100;
     member_that_reads_on, 3, 20;
     first_member, 2, 100;
-    first_member_keeps_its_slot, 2, 5000;
+    first_member_keeps_its_slot, 3, 1000;
 }
 
 type Value = Arc<u64>;
@@ -200,6 +200,7 @@ fn new_member_that_is_parked() {
     let engine = engine(2, 4);
     let (group, mut members) = group_of(&engine, 1);
     let mut all = group.broadcaster();
+    parts::let_stream(&all, false);
     all.send(Arc::new(1)).unwrap();
     engine.run_until_idle();
     // The lane is active now, and no flag is set.
@@ -229,6 +230,7 @@ fn member_removed_by_a_third_thread() {
     let address = member.address();
     let reader = thread::spawn(move || {
         take(&mut member, 1);
+        member
     });
     let remover = thread::spawn(move || assert!(group.remove(&address)));
     if all.try_send(Arc::new(2)).is_ok() {

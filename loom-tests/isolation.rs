@@ -227,17 +227,19 @@ fn a_suspended_join_or_end_stops_no_other_channel() {
     });
 }
 
+/// Without `stats`, which takes the short lock of each group's backlog.
 fn a_suspended_broadcaster_stops_no_other_channel() {
-    beside(|engine| {
-        let (group, mut joining) = (engine.group(), engine.receiver());
-        move || {
-            let (mut member, mut all) = (group.subscribe(), group.broadcaster());
-            group.join(&joining.address()).unwrap();
-            all.send(1).unwrap();
-            assert_eq!(member.recv().unwrap(), joining.recv().unwrap());
-            assert!(group.remove(&member.address()));
-        }
-    });
+    let engine = engine(2, 2);
+    let (group, mut joining, mut others) =
+        (engine.group(), engine.receiver(), Others::new(&engine));
+    let work = move || {
+        let (mut member, mut all) = (group.subscribe(), group.broadcaster());
+        group.join(&joining.address()).unwrap();
+        all.send(1).unwrap();
+        assert_eq!(member.recv().unwrap(), joining.recv().unwrap());
+        assert!(group.remove(&member.address()));
+    };
+    while_suspended(work, || others.go_on(&engine));
 }
 
 fn a_suspended_outbox_stops_no_other_channel() {
@@ -321,6 +323,7 @@ fn a_suspended_sweep_stops_no_group_or_outbox() {
     let (group, mut out, mut target) = (engine.group(), engine.outbox(), engine.receiver());
     let (mut member, mut all) = (group.subscribe(), group.broadcaster());
     let to = out.add(&target.address()).unwrap();
+    mainspring::parts::let_stream(&all, false);
     let mut send = |number: u64| (all.send(number).unwrap(), out.send(to, number).unwrap());
     let mut receive = || [member.try_recv().unwrap().1, target.try_recv().unwrap().1];
     send(0);

@@ -40,6 +40,7 @@ impl Scene {
     /// A broadcaster whose first message was received. So its next messages request no pass.
     fn used_broadcaster(&mut self) -> Broadcaster<u64> {
         let mut all = self.group.broadcaster();
+        mainspring::parts::let_stream(&all, false);
         all.send(0).unwrap();
         self.first.recv().unwrap();
         all

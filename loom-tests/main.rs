@@ -22,6 +22,7 @@ fn main() {}
 #[cfg(loom)]
 mod accounts;
 #[cfg(loom)]
+mod backlog;
 mod barriers;
 #[cfg(loom)]
 mod clock;
@@ -129,6 +130,7 @@ fn main() -> std::process::ExitCode {
         groups::MODELS,
         joins::MODELS,
         skipping::MODELS,
+        backlog::MODELS,
         hot::MODELS,
         progress::MODELS,
         merge::MODELS,

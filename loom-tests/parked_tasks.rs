@@ -90,11 +90,9 @@ fn a_subscriber_on_fences_wakes_for_a_message() {
     must_reach(&["slept"]);
     let group = engine(4, 2).group();
     let (mut rx, mut all) = (group.subscribe(), group.broadcaster());
-    for _ in 0..2 {
-        assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
-        all.send(0).unwrap();
-        assert_eq!(rx.try_recv().unwrap().1, 0);
-    }
+    mainspring::parts::let_stream(&all, true);
+    all.send(0).unwrap();
+    assert_eq!(rx.try_recv().unwrap().1, 0);
     let receiver = thread::spawn(move || (block_on(rx.recv_async()).unwrap().1, rx));
     all.send(1).unwrap();
     assert_eq!(receiver.join().unwrap().0, 1);
@@ -151,7 +149,7 @@ fn a_shared_sender_on_fences_wakes_for_a_free_slot() {
     let _tx = sender.join().unwrap();
 }
 
-/// The member has to see the tail of the last park. For that of the earlier ones, it would not be the slowest.
+/// The broadcaster has parked twice, so its next call needs only fences.
 fn a_broadcaster_on_fences_wakes_for_its_slowest_member() {
     must_reach(&["slept"]);
     let group = engine(1, 2).group::<u64>();
@@ -159,9 +157,9 @@ fn a_broadcaster_on_fences_wakes_for_its_slowest_member() {
     all.send(0).unwrap();
     for _ in 0..2 {
         assert!(poll(&mut all.send_async(1), &ThreadWaker::new()).is_pending());
+        member.recv().unwrap();
+        all.send_stamped(1).unwrap();
     }
-    member.recv().unwrap();
-    all.send_stamped(1).unwrap();
 
     let sender = thread::spawn(move || (block_on(all.send_async(2)).unwrap(), all));
     assert_eq!(member.recv().unwrap().1, 1);

@@ -12,10 +12,10 @@ use crate::promises::engine;
 models! {
     a_skipping_member_never_reads_a_slot_that_is_written, 3, 30;
     a_skipping_member_that_reads_wakes_the_broadcaster, 2, 30;
-    a_skipping_member_keeps_the_newest_half, 3, 3000;
+    a_skipping_member_keeps_the_newest_half, 5, 100;
     a_skipping_member_counts_the_runs_of_a_compaction, 2, 500;
-    a_skipping_member_loses_no_slot_that_another_holds, 2, 1000;
-    a_broadcaster_wakes_to_skip_when_the_other_member_reads, 2, 1500;
+    a_skipping_member_loses_no_slot_that_another_holds, 3, 1000;
+    a_broadcaster_wakes_to_skip_when_the_other_member_reads, 3, 1500;
     an_ended_lane_expires_beside_its_reader, 4, 200;
     a_member_that_has_left_reads_no_slot_that_is_written, 2, 500;
     a_lost_lane_is_released_beside_its_reader, 2, 400;
@@ -87,9 +87,9 @@ fn a_skipping_member_that_reads_wakes_the_broadcaster() {
     finish((early, member), 2);
 }
 
-/// The broadcaster takes the oldest slot first, and the rest of the older half only if it has got that one.
+/// The broadcaster takes the older half, or nothing.
 fn a_skipping_member_keeps_the_newest_half() {
-    must_reach(&["it read", "it lost the older half", "it read between the two steps", "full"]);
+    must_reach(&["it read", "it lost the older half", "full"]);
     let (member, mut all) = skipping(4, 2, 4);
     let reader = read_beside(member, 3);
     let is_sent = all.try_send(4).is_ok();
@@ -97,15 +97,12 @@ fn a_skipping_member_keeps_the_newest_half() {
     reach(match (is_sent, &lost[..]) {
         (true, []) => "it read",
         (true, [0, 1]) => "it lost the older half",
-        (true, [0]) => "it read between the two steps",
-        (true, [1]) => "it lost the second only",
-        // An attempt to read a lost message keeps its slot for a moment, too.
-        (false, [] | [0]) => "full",
+        (false, []) => "full",
         other => panic!("{other:?}"),
     });
 }
 
-/// The overflow queue is full, and begins with lost runs. The next run has it compacted.
+/// The member has a bookmark, and the backlog begins with lost runs.
 fn a_skipping_member_counts_the_runs_of_a_compaction() {
     must_reach(&["it read", "it skipped"]);
     let (member, mut all) = skipping(2, 1, 5);
@@ -129,7 +126,7 @@ fn a_skipping_member_loses_no_slot_that_another_holds() {
     assert_eq!(finish(other.join().unwrap(), sent), []);
     let lost = finish(reader.join().unwrap(), sent);
     reach(match (is_sent, &lost[..]) {
-        (false, [] | [0]) => "full",
+        (false, []) => "full",
         (true, []) => "it read",
         (true, [0]) => "it skipped",
         other => panic!("{other:?}"),
@@ -188,7 +185,7 @@ fn a_member_that_has_left_reads_no_slot_that_is_written() {
     });
 }
 
-/// The second lane has its run in the overflow queue. It expires, and the next lane frees it and can get its key.
+/// The second lane has its run behind a bookmark. It expires, and the next lane can get its id.
 fn a_lost_lane_is_released_beside_its_reader() {
     must_reach(&["it read", "it skipped"]);
     let group = engine(1, 1).group();

@@ -15,7 +15,7 @@ use crate::promises::engine;
 models! {
     a_step_wakes_a_parked_member, 2, 300;
     a_step_wakes_a_stamping_broadcaster, 2, 300;
-    a_step_wakes_a_broadcaster_that_waits_to_skip, 2, 1000;
+    a_step_wakes_a_broadcaster_that_waits_to_skip, 3, 1000;
     a_step_ends_a_wait_for_the_clock, 2, 200;
     o5_beside_a_step, 2, 100;
     a_step_does_not_pass_a_join, 4, 500;
@@ -31,6 +31,7 @@ fn scene<const N: usize>() -> (Engine, Group<u64>, Broadcaster<u64>, [Receiver<u
     let group = engine.group();
     let mut members = [(); N].map(|()| group.subscribe());
     let mut all = group.broadcaster();
+    mainspring::parts::let_stream(&all, false);
     all.send(1).unwrap();
     members.iter_mut().for_each(|member| assert_eq!(member.try_recv(), Ok(message(1))));
     expect_step(&engine);
@@ -75,6 +76,7 @@ fn a_step_wakes_a_broadcaster_that_waits_to_skip() {
     let engine = engine(1, 2);
     let group = engine.group::<u64>();
     let (mut member, mut all) = (group.subscribe_skipping(), group.broadcaster());
+    mainspring::parts::let_stream(&all, false);
     all.send(1).unwrap();
     member.try_recv().unwrap();
     all.send(2).unwrap();

@@ -105,6 +105,12 @@ const HIDDEN: &[(&str, &str, &str)] = &[
         "pass.fence=none",
         "a_try_finds_what_the_passes_of_another_thread_hand_out",
     ),
+    // The join that ends the stream passes a fence. A member that ends it to park need not have passed one.
+    (
+        "lane.stream.publish=Relaxed",
+        "group.tell.fence=none",
+        "a_try_finds_the_last_broadcast_of_a_stream",
+    ),
     // Loom has no step between a store and the fence that follows.
     ("pins.pending=Relaxed", "pins.take.heavy=none", "a_read_point_is_no_lower_than_what_was_read"),
 ];

@@ -1,6 +1,6 @@
 //! Access to private parts, for the project's own tests, models and benches. Nothing here is stable.
 
-pub use super::board::{Floor, ReadPoints, ReadPointsView, SeqTimes};
+pub use super::board::{DuePass, Floor, ReadPoints, ReadPointsView, SeqTimes};
 pub use super::clock::{ClockCell, ClockRecord, RangeCell, SeqCell, SeqState, Withdrawal};
 pub use super::lane::{Ring, SourceCount};
 pub use super::wait::{CombiningGuard, CombiningLock, ReadySet};
@@ -48,6 +48,16 @@ pub fn passes_fences<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
 /// Returns whether a broadcaster passes a fence for each message.
 pub fn broadcaster_passes_fences<T: Send + 'static>(sender: &crate::Broadcaster<T>) -> bool {
     sender.writer.producer.state().needs_fence()
+}
+
+/// Has the lane of a broadcaster stream after its next message, unless a member is parked now.
+pub fn let_stream<T: Send + 'static>(sender: &crate::Broadcaster<T>, passes_fences: bool) {
+    sender.writer.producer.group_lane().inspect(|lane| lane.begin_stream(passes_fences));
+}
+
+/// Returns whether a broadcaster leaves it to the members to find its next message.
+pub fn is_streaming<T: Send + 'static>(sender: &crate::Broadcaster<T>) -> bool {
+    !sender.writer.producer.state().needs_pass()
 }
 
 /// Returns whether the sweeper or the passes of its shard have stopped reading a sender's lane.

@@ -13,6 +13,8 @@ fn send_runs(engine: &Engine, feed: &mut Broadcaster<u8>, count: usize) {
     for _ in 0..count {
         feed.try_send(0).unwrap();
         engine.pass();
+        // A backlog joins runs whose numbers are adjacent.
+        engine.marker().mark().unwrap();
     }
 }
 
@@ -49,10 +51,10 @@ fn an_idle_receiver_or_member_takes_at_most_four_kilobytes() {
     }
 }
 
-/// The bound of the manual is members × broadcasters × capacity × 32 bytes. A queue grows by doubling.
+/// The bound of the manual is broadcasters × capacity × 56 bytes, for any number of members. A queue grows by doubling.
 #[test]
 fn stuck_members_take_what_the_lanes_allow() {
-    for (members, broadcasters, capacity) in [(3, 2, 256), (8, 4, 2048)] {
+    for (members, broadcasters, capacity) in [(3, 2, 256), (80, 4, 2048)] {
         let engine = Engine::new();
         let group = group_of(&engine, capacity);
         let mut stuck: Vec<_> = (0..members).map(|_| group.subscribe()).collect();
@@ -65,8 +67,8 @@ fn stuck_members_take_what_the_lanes_allow() {
             }
             assert!(feeds.iter_mut().all(|feed| feed.try_send(0).is_err()));
         });
-        let bound = members * broadcasters * capacity * RUN_BYTES;
-        assert!((bound / 2..=bound).contains(&(bytes as usize)), "{bytes} bytes of {bound}");
+        let bound = broadcasters * capacity * 56;
+        assert!((bound / 2..=2 * bound).contains(&(bytes as usize)), "{bytes} bytes of {bound}");
         assert!(stuck.iter_mut().all(|rx| read_all(rx) == broadcasters * capacity));
     }
 }
@@ -224,8 +226,6 @@ fn memory_returns_after_ends_are_dropped() {
         send_runs(&engine, &mut feed, 1);
         assert!(members.iter_mut().all(|rx| read_all(rx) == 1));
         drop(members);
-        // The broadcaster has a copy of the cursors until it next looks for free slots.
-        send_runs(&engine, &mut feed, 4);
     });
     // Each had taken more than 1,000 bytes. A large engine keeps a stock for further channels.
     let each = [of_channels, of_senders, of_members].map(|bytes| bytes / COUNT as isize);
@@ -243,4 +243,51 @@ fn a_backlog_of_stamped_messages_leaves_only_small_spares() {
     let bytes = kept_by(|| [1000, 1].into_iter().for_each(&mut round));
     assert!(bytes < 1100, "{bytes} bytes");
     assert_eq!(asked_by(|| (1..=8).for_each(&mut round)), (0, 0));
+}
+
+#[test]
+fn a_room_takes_no_memory_for_a_member_in_a_lane() {
+    let room = group_of(&Engine::new(), 16);
+    let mut clients = Vec::new();
+    let bytes = kept_by(|| {
+        clients.extend((0..200).map(|_| (room.broadcaster(), room.subscribe())));
+        clients.iter_mut().for_each(|(speaker, _)| speaker.send(0).unwrap());
+        assert!(clients.iter_mut().all(|(_, member)| read_all(member) == 200));
+    });
+    assert!(bytes / 200 < 10_000, "{bytes} bytes");
+}
+
+#[test]
+fn a_shared_broadcaster_drops_old_messages_without_an_allocation() {
+    let (feed, picture) =
+        (Engine::new().group().broadcaster().into_shared(), std::sync::Arc::new(()));
+    let mut member = feed.group().subscribe();
+    let mut rounds =
+        || (0..1_000).for_each(|_| drop((feed.send(picture.clone()), member.recv().unwrap())));
+    rounds();
+    assert_eq!(
+        asked_by(|| {
+            rounds();
+            feed.reclaim();
+        }),
+        (0, 0)
+    );
+}
+
+#[test]
+fn rooms_that_have_gone_leave_nothing_with_a_member() {
+    for (skips, lines) in [(false, 0), (false, 1), (true, 1)] {
+        let engine = Engine::new();
+        let mut rx = if skips { engine.group().subscribe_skipping() } else { engine.receiver() };
+        rx.keep_open().unwrap();
+        let mut visit = |_| {
+            let room = group_of(&engine, 4);
+            room.join(&rx.address()).unwrap();
+            send_runs(&engine, &mut room.broadcaster(), lines);
+            assert!(skips || lines == 0 || read_all(&mut rx) == lines);
+        };
+        (0..100).for_each(&mut visit);
+        let bytes = kept_by(|| (0..3_000).for_each(&mut visit));
+        assert!(bytes < 100_000, "{bytes} bytes");
+    }
 }

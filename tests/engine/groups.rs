@@ -5,6 +5,7 @@
 //! [`Receiver`] has its test, in the module of that subject. Where it can be, a test is one thread with passes by hand,
 //! so that every number is known.
 
+mod crowds;
 mod ending;
 mod fullness;
 mod joining;

@@ -200,6 +200,7 @@ fn a_task_parks_behind_a_notice_that_it_cannot_take_yet() {
         let ((mut tx, mut rx), group) = (used_channel(&engine), engine.group());
         group.join(&rx.address()).unwrap();
         let (address, mut all) = (rx.address(), group.broadcaster());
+        parts::let_stream(&all, false);
         all.send(1).unwrap();
         rx.recv().unwrap();
         tx.send(2).unwrap();

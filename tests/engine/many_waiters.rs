@@ -24,7 +24,7 @@ fn park_and_thin_out<F: Future>(
 }
 
 #[test]
-fn one_pass_wakes_all_members() {
+fn one_step_wakes_all_members() {
     let engine = Engine::new();
     let mut speaker = engine.group::<u8>().broadcaster();
     let mut members = Vec::from_iter((0..WAITERS).map(|_| speaker.group().subscribe()));
@@ -34,7 +34,7 @@ fn one_pass_wakes_all_members() {
     let (passes, wake_ups, yields) = (engine.stats().passes, woken.count(), parts::yields());
     speaker.send(7).unwrap();
     assert_eq!(woken.count() - wake_ups, parked.len());
-    assert_eq!((engine.stats().passes, parts::yields()), (passes + 1, yields));
+    assert_eq!((engine.stats().passes, parts::yields()), (passes, yields));
 }
 
 #[test]

@@ -85,24 +85,29 @@ fn a_task_that_parks_after_a_stream_is_woken() {
 }
 
 #[test]
-fn a_broadcaster_passes_fences_until_its_last_member_has_stopped_parking() {
+fn a_broadcaster_passes_fences_only_in_streams_that_may_be_short() {
     let group = Engine::new().group::<u64>();
     let (mut members, mut tx) = ([group.subscribe(), group.subscribe()], group.broadcaster());
-    let mut broadcast = |members: &mut [Receiver<u64>], parkers: usize, count: u64| {
+    // Returns whether the stream has ended with fences, and how many heavy barriers the parks after it have passed.
+    let mut stream = |count: u64| {
+        // A burst begins it.
+        (0..3).for_each(|value| tx.send(value).unwrap());
+        members
+            .iter_mut()
+            .for_each(|member| assert_eq!(member.try_recv_batch(9, |_, _| ()), Ok(3)));
         for value in 0..count {
             tx.send(value).unwrap();
             members.iter_mut().for_each(|member| assert_eq!(member.recv().unwrap().1, value));
-            members[..parkers].iter_mut().for_each(park_briefly);
         }
-        parts::broadcaster_passes_fences(&tx)
+        assert!(parts::is_streaming(&tx));
+        let (passes_fences, before) =
+            (parts::broadcaster_passes_fences(&tx), parts::heavy_barriers());
+        members.iter_mut().for_each(park_briefly);
+        assert!(!parts::is_streaming(&tx) && !parts::broadcaster_passes_fences(&tx));
+        (passes_fences, parts::heavy_barriers() - before)
     };
-    assert!(broadcast(&mut members, 2, 3), "both park");
-    assert!(broadcast(&mut members, 1, STREAM / 4), "one still parks");
-    assert!(!broadcast(&mut members, 0, STREAM), "none parks");
-    assert!(broadcast(&mut members, 1, 3), "one parks again");
-    let [parker, mut other] = members;
-    drop(parker);
-    assert!(!broadcast(std::slice::from_mut(&mut other), 0, 1), "that one has left");
+    let ends = [5, 5, STREAM, 5, 5].map(&mut stream);
+    assert_eq!(ends, [(true, 0), (true, 0), (false, 1), (false, 1), (true, 0)]);
 }
 
 #[test]

@@ -19,6 +19,7 @@
 //! | [`reservations`] | numbers that were claimed for a shard's messages, without its lock |
 //! | [`clock_watch`] | how waiters for the clock learn of unread messages |
 //! | [`topology`] | the list of joins, leaves and ends |
+//! | [`due_pass`] | whether a look has to wait for a pass |
 //! | [`posts`] | the joins and ends of senders, which take no lock |
 //! | [`seq_times`] | when numbers were assigned, for reports |
 //! | [`mark`] | an event without a receiver |
@@ -30,6 +31,7 @@
 
 mod callbacks;
 mod clock_watch;
+mod due_pass;
 mod floor;
 mod mark;
 mod mark_queue;
@@ -41,6 +43,7 @@ mod reservations;
 mod seq_times;
 mod topology;
 
+pub use due_pass::DuePass;
 pub use floor::Floor;
 pub(crate) use mark::{ANSWER_WAITER, Callback, Mark, MarkKind, Origin, TICKET_WAITER};
 pub(crate) use mark_queue::{Chain, DONE_LINK, QUEUE_LINK};
@@ -52,9 +55,7 @@ pub(crate) use report::{Alive, AnyReceiver, LaneReport, Registry};
 pub use report::{HeldUp, LaneStats, ReceiverStats};
 pub(crate) use reservations::{Claim, Claims, Epoch, settle_all};
 pub use seq_times::SeqTimes;
-pub(crate) use topology::{
-    Change, Join, Leave, Membership, NewWriter, Readers, Sent, Topology, TopologyGuard,
-};
+pub(crate) use topology::{Change, Join, Leave, NewWriter, Readers, Sent, Topology, TopologyGuard};
 
 use std::num::NonZeroU64;
 
@@ -113,6 +114,8 @@ pub(crate) struct Global {
     /// Sequence numbers for which slots keep old versions.
     pub(crate) read_points: ReadPoints,
     pub(crate) spare_reservations: CachePadded<Spares>,
+    /// Rises when a member of any group closes.
+    pub(crate) closed_members: Arc<Count>,
     /// No source can join or send any more.
     pub(crate) closing: ClosingFlag,
 }
@@ -206,7 +209,7 @@ impl Board {
     /// Whether a change or a post waits for a pass.
     #[inline(always)]
     pub(crate) fn has_changes(&self) -> bool {
-        self.topology.is_pass_due() | !self.posts.is_empty()
+        self.topology.due_pass.is_set() | !self.posts.is_empty()
     }
 
     /// Whether no thread has claimed numbers that are not handed out.
@@ -240,6 +243,7 @@ impl Global {
             watch: CachePadded::default(),
             read_points: ReadPoints::default(),
             spare_reservations: CachePadded::default(),
+            closed_members: Arc::default(),
             closing: ClosingFlag::default(),
         }
     }

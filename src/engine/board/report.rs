@@ -63,7 +63,7 @@ pub struct ReceiverStats {
 #[cfg_attr(feature = "serde", serde(default))]
 #[non_exhaustive]
 pub struct LaneStats {
-    /// How many messages were sent on the lane.
+    /// How many messages were sent on the lane: for a member of a group, also before it has joined.
     pub sent: u64,
     /// How many of them were not received yet.
     pub depth: u64,
@@ -125,8 +125,6 @@ impl ReceiverStats {
         // The senders go on meanwhile, so the counts can disagree.
         let depth = sent.saturating_sub(received).min(capacity as u64);
         let held_up = (kept_slots >= capacity as u64).then_some(HeldUp::LaneFull);
-        self.received += received;
-        self.stalls += stalls;
         self.depth += depth;
         self.lag += assigned.saturating_sub(received).min(depth);
         let unnumbered = sent.saturating_sub(assigned.max(received));

@@ -8,8 +8,11 @@
 
 use std::collections::VecDeque;
 
+use super::due_pass::DuePass;
 use super::mark::Origin;
-use crate::engine::lane::{AnyLane, ExplicitSeqs, Inbox, LaneState, SubscriberCursor, TargetLog};
+use crate::engine::lane::{
+    Cursor, ExplicitSeqs, GroupBacklog, GroupLane, Inbox, LaneSource, LaneState, TargetLog,
+};
 use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
 
@@ -23,6 +26,10 @@ pub(crate) enum Change {
     AddMembers { join: Join },
     /// A member leaves a group, or is removed. Boxed, since each shard keeps the memory for a few changes.
     RemoveMembers { leave: Box<Leave> },
+    /// A member does not poll the lanes of this group any more.
+    EndStreams { backlog: Arc<GroupBacklog> },
+    /// A group with members was dropped.
+    RemoveGroup { backlog: Arc<GroupBacklog> },
     /// A source without a bell has ended. Its tail has this too, but passes poll no idle source.
     EndSource { source: Origin },
     /// An outbox has removed a target, as the tail of that lane says.
@@ -60,14 +67,13 @@ pub(crate) enum Readers {
         inbox: Arc<Inbox>,
         key: u32,
     },
-    Group(Vec<Membership>),
+    Group(GroupLane),
 }
 
 /// How a receiver joins a group.
 #[derive(Default)]
 pub(crate) struct Join {
-    /// One for each lane of the group.
-    pub(crate) memberships: Vec<Membership>,
+    pub(crate) member: Option<Arc<Cursor>>,
     /// The broadcasts that the receiver must not get, and that may have no sequence numbers yet.
     pub(crate) sent: Vec<Sent>,
 }
@@ -75,8 +81,7 @@ pub(crate) struct Join {
 /// How a membership ends.
 pub(crate) struct Leave {
     pub(crate) inbox: Arc<Inbox>,
-    /// One for each lane of the group.
-    pub(crate) memberships: Vec<Membership>,
+    pub(crate) member: Option<Arc<Cursor>>,
     /// The broadcasts that the receiver still gets, and that may have no sequence numbers yet.
     pub(crate) sent: Vec<Sent>,
     /// For a stage that closes: the pass calls this with the clock, when these broadcasts have their numbers.
@@ -92,9 +97,8 @@ pub(crate) struct Sent {
 
 impl Sent {
     /// Reads how far the writer of a lane has come.
-    pub(crate) fn on(lane: &dyn AnyLane) -> Self {
-        let of_lane = || Origin::Lane(lane.state().clone());
-        let origin = lane.target_log().cloned().map_or_else(of_lane, Origin::Outbox);
+    pub(crate) fn on(LaneSource { state, target_log }: LaneSource) -> Self {
+        let origin = target_log.map_or(Origin::Lane(state), Origin::Outbox);
         Self { tail: origin.state().published().0, origin }
     }
 
@@ -106,21 +110,6 @@ impl Sent {
     }
 }
 
-/// The membership of one receiver in a lane with several readers: that of a broadcaster, or of an outbox whose target
-/// is the receiver's group.
-#[derive(Clone)]
-pub(crate) struct Membership {
-    pub(crate) lane: Arc<LaneState>,
-    /// The log of the outbox, if the lane belongs to one.
-    pub(crate) target_log: Option<Arc<TargetLog>>,
-    pub(crate) cursor: Arc<SubscriberCursor>,
-    /// A forwarder's sequence numbers, and the position of the first message that this receiver gets.
-    pub(crate) explicit_seqs: Option<(Arc<ExplicitSeqs>, u64)>,
-    pub(crate) inbox: Arc<Inbox>,
-    /// The lane's key at the receiver.
-    pub(crate) key: u32,
-}
-
 /// The list of changes that no pass has applied yet.
 #[derive(Default)]
 pub(crate) struct Topology {
@@ -129,8 +118,7 @@ pub(crate) struct Topology {
     /// For a follower: passes commit every sequence number up to this one. Read and written under the list's lock.
     promised: AtomicU64,
     changes: Mutex<VecDeque<Change>>,
-    /// The list has a change. Written under the list's lock.
-    is_pass_due: AtomicBool,
+    pub(crate) due_pass: DuePass,
     /// No pass applies changes any more, so the list stays empty. Read and written under its lock.
     is_closed: AtomicBool,
 }
@@ -155,31 +143,19 @@ impl TopologyGuard<'_> {
             // Relaxed: under the list's lock. No pass promises more before it has applied this change.
             explicit_seqs.state().advance_to(topology.promised.load(Relaxed));
         }
-        topology.set_pass_due(true);
         self.changes.push_back(change);
         topology.increment_generation();
+        topology.due_pass.set();
         self.changes.len()
-    }
-
-    /// Adds the change that `make` makes of the memberships, and returns how many changes are pending.
-    ///
-    /// Memberships of receivers that have closed, which is final, go to `refused` instead.
-    pub(crate) fn join_members(
-        self,
-        mut memberships: Vec<Membership>,
-        refused: &mut Vec<Membership>,
-        make: impl FnOnce(Vec<Membership>) -> Change,
-    ) -> usize {
-        refused.extend(memberships.extract_if(.., |membership| !membership.inbox.add_source()));
-        self.push(make(memberships))
     }
 
     /// Moves the changes of another shard here. `earlier` has those that the other shard had taken from its list.
     pub(crate) fn absorb(&mut self, earlier: &mut VecDeque<Change>, other: &mut Self) {
         self.changes.append(earlier);
         self.changes.append(&mut other.changes);
-        self.topology.set_pass_due(true);
         self.topology.increment_generation();
+        self.topology.due_pass.set();
+        other.topology.due_pass.set();
     }
 }
 
@@ -200,18 +176,6 @@ impl Topology {
     fn increment_generation(&self) {
         // Relaxed: see `generation`. The lock admits one writer.
         self.generation.store(self.generation() + 1, Relaxed);
-    }
-
-    /// Whether a change waits in the list. Its author requests a pass.
-    #[inline]
-    pub(crate) fn is_pass_due(&self) -> bool {
-        // Relaxed: see `generation`.
-        self.is_pass_due.load(Relaxed)
-    }
-
-    fn set_pass_due(&self, is_due: bool) {
-        // Relaxed: see `generation`.
-        self.is_pass_due.store(is_due, Relaxed);
     }
 
     /// Locks the list.
@@ -235,7 +199,6 @@ impl Topology {
     pub(crate) fn take(&self, changes: &mut VecDeque<Change>) -> u64 {
         let mut pending = self.changes.lock();
         std::mem::swap(&mut *pending, changes);
-        self.set_pass_due(false);
         self.generation()
     }
 

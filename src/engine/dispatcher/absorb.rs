@@ -4,7 +4,7 @@
 //! rewritten. The cost depends only on the absorbed shard.
 
 use super::Dispatcher;
-use super::source::{Broadcast, Route, SourceKind, SourceState, TopologyCheck};
+use super::source::{Route, SourceKind, SourceState, TopologyCheck};
 use crate::engine::board::TopologyGuard;
 
 /// The new id of each entry of a table, by its old id.
@@ -59,10 +59,7 @@ impl Dispatcher {
         self.sequencer.absorb(&other.sequencer);
 
         let destinations = self.destinations.absorb(&mut other.destinations);
-        let sources = self.sources.absorb(&mut other.sources, &destinations, &self.board.ready);
-        for &id in destinations.0.iter().flatten() {
-            self.destinations.renumber(id, &sources);
-        }
+        self.sources.absorb(&mut other.sources, &destinations, &self.board.ready);
         if self.serves_spinning() {
             self.prepare_for_spinning();
         }
@@ -77,16 +74,12 @@ impl SourceState {
         self.gates.iter_mut().for_each(|gate| gates.rewrite(gate));
 
         let rewrite = |route: &mut Route| destinations.rewrite(&mut route.destination);
-        let rewrite_members = |broadcast: &mut Broadcast| {
-            broadcast.members.iter_mut().for_each(|member| rewrite(&mut member.route));
-        };
         match &mut self.kind {
             SourceKind::Lane { route, .. } => route.iter_mut().for_each(rewrite),
-            SourceKind::Broadcast(broadcast) => rewrite_members(broadcast),
+            SourceKind::Broadcast(_) => {}
             SourceKind::Outbox(outbox) => {
                 for target in outbox.targets.iter_mut().flatten() {
                     target.route.iter_mut().for_each(rewrite);
-                    target.broadcast.as_deref_mut().into_iter().for_each(rewrite_members);
                 }
             }
             SourceKind::Forwarder(_) => unreachable!("a follower has one shard"),

@@ -187,7 +187,7 @@ fn run_lane_turn(
     let rest = source.tail - source.assigned;
     let len = if source.ended { rest } else { rest.min(TURN_MAX) };
     let (ended, first_seq) = (source.ended, sequencer.assign(len));
-    let run = Run { key: route.key, len: len as u32, first_seq, mask: 0, last: ended };
+    let run = Run { key: route.key, len: len as u32, first_seq, last: ended, ..Run::default() };
     let writer = destinations.deliver_to(route.destination);
     if let Some(new) = new.take() {
         writer.inbox().push_new_lane(new);

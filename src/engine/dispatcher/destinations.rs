@@ -6,16 +6,14 @@ use slab::Slab;
 
 use super::absorb::NewIds;
 use super::source::Route;
-use crate::engine::lane::{Inbox, InboxWriter};
+use crate::engine::lane::{Inbox, InboxWriter, Inboxes};
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, shrink_list, shrink_table};
 
 /// A receiver, as the dispatcher sees it.
 pub(super) struct Destination {
     writer: InboxWriter,
-    /// The sources that broadcast to this receiver among others. A source is listed once for each of its lanes.
-    pub(super) broadcasters: Vec<usize>,
-    /// How many lanes have joined and not ended.
+    /// How many lanes have joined and not ended. Those of groups do not count.
     sources: usize,
     /// Whether the receiver has left.
     pub(super) gone: bool,
@@ -26,11 +24,6 @@ pub(super) struct Destination {
 }
 
 impl Destination {
-    #[inline]
-    pub(super) fn writer(&mut self) -> &mut InboxWriter {
-        &mut self.writer
-    }
-
     #[inline]
     pub(super) fn inbox(&self) -> &Arc<Inbox> {
         self.writer.inbox()
@@ -82,7 +75,6 @@ impl Destinations {
         inbox.set_destination(super::to_id(entry.key()));
         entry.insert(Destination {
             writer: InboxWriter::new(inbox.clone()),
-            broadcasters: Vec::new(),
             sources: 0,
             gone: false,
             is_in_window: false,
@@ -106,26 +98,20 @@ impl Destinations {
         self.slab.len()
     }
 
-    /// Takes over the destinations of another shard. Returns their new ids. Each has to be
-    /// [renumbered](Self::renumber).
+    /// Takes over the destinations of another shard. Returns their new ids.  
     pub(super) fn absorb(&mut self, other: &mut Self) -> NewIds {
         let destinations = std::mem::take(&mut other.slab).into_iter();
-        let ids: NewIds = destinations.map(|(old, it)| (old, self.slab.insert(it))).collect();
+        let mut ids = NewIds::default();
+        for (old, destination) in destinations {
+            if !destination.gone {
+                destination.inbox().set_destination(super::to_id(self.slab.vacant_key()));
+            }
+            ids.set(old, self.slab.insert(destination));
+        }
         let find = |old| ids.find(old);
         self.closing.extend(other.closing.drain(..).filter_map(find));
         self.receivers_to_wake.extend(other.receivers_to_wake.drain(..).filter_map(find));
         ids
-    }
-
-    /// Tells a destination that was absorbed its id, and the new ids of its sources.
-    pub(super) fn renumber(&mut self, id: usize, sources: &NewIds) {
-        let destination = &mut self.slab[id];
-        if !destination.gone {
-            destination.inbox().set_destination(super::to_id(id));
-        }
-        let renumber =
-            |source: &mut usize| sources.find(*source).map(|new| *source = new).is_some();
-        destination.broadcasters.retain_mut(renumber);
     }
 
     /// Closes everything, when the engine has ended.
@@ -145,7 +131,7 @@ impl Destinations {
 
     /// A source of this destination has ended.
     pub(super) fn end_source(&mut self, id: usize) {
-        self.slab[id].inbox().sources.end();
+        self.slab[id].inbox().end_source();
         self.disconnect(id);
     }
 
@@ -156,25 +142,10 @@ impl Destinations {
         self.remove_if_unused(id);
     }
 
-    /// Has the pass close an inbox if its last source has ended.
-    pub(super) fn close_if_abandoned(&mut self, inbox: &Inbox) {
-        inbox.destination_id().inspect(|&id| self.note_if_abandoned(id));
-    }
-
     fn note_if_abandoned(&mut self, id: usize) {
         if self.slab[id].is_abandoned() {
             self.closing.push(id);
         }
-    }
-
-    /// A source that broadcasts to this destination among others has ended, or no longer does.
-    pub(super) fn end_broadcaster(&mut self, id: usize, source: usize) {
-        let broadcasters = &mut self.slab[id].broadcasters;
-        if let Some(at) = broadcasters.iter().position(|&listed| listed == source) {
-            broadcasters.swap_remove(at);
-            shrink_list(broadcasters, 0);
-        }
-        self.end_source(id);
     }
 
     /// Removes a destination when its receiver has gone and no source refers to it.
@@ -229,6 +200,11 @@ impl Destinations {
         &mut destination.writer
     }
 
+    #[inline(always)]
+    pub(super) fn has_receivers_to_wake(&self) -> bool {
+        !self.receivers_to_wake.is_empty()
+    }
+
     /// Takes the next receiver to wake that is parked.
     #[inline]
     pub(super) fn next_parked_receiver(&mut self) -> Option<Arc<Parker>> {
@@ -238,6 +214,22 @@ impl Destinations {
             }
         }
         None
+    }
+}
+
+impl Inboxes for Destinations {
+    #[inline(always)]
+    fn writer(&mut self, inbox: &Inbox) -> Option<&mut InboxWriter> {
+        Some(&mut self.slab.get_mut(inbox.destination_id()?)?.writer)
+    }
+
+    #[inline]
+    fn wake(&mut self, inbox: &Inbox) {
+        inbox.destination_id().inspect(|&id| self.wake_receiver(id));
+    }
+
+    fn close_if_abandoned(&mut self, inbox: &Inbox) {
+        inbox.destination_id().inspect(|&id| self.note_if_abandoned(id));
     }
 }
 

@@ -20,11 +20,11 @@
 
 use std::ptr;
 
-use super::source::{SourceKind, TURN_MAX};
+use super::source::SourceKind;
 use super::{Dispatcher, reach_waiters};
 use crate::engine::board::Board;
 use crate::engine::clock::ClockCell;
-use crate::engine::lane::{Inbox, InboxReader, LaneState, Run};
+use crate::engine::lane::{Inbox, InboxReader, LaneState};
 
 /// The numbers that a receiver has assigned to the new messages of one lane.
 #[derive(Clone, Copy, Default)]
@@ -111,7 +111,7 @@ impl Dispatcher {
         }
 
         // The id can be one of another shard, or of a source that has ended just now.
-        let broadcast = match &source.kind {
+        let broadcast = match &mut source.kind {
             SourceKind::Broadcast(it) if ptr::eq(&*it.lane, state) && it.predecessor.is_none() => {
                 it
             }
@@ -122,22 +122,20 @@ impl Dispatcher {
             }
             _ => return None,
         };
-        let len = (tail - source.assigned).min(TURN_MAX);
-        let run = Run { len: len as u32, ..Run::default() };
-        broadcast.assign(run, source.assigned, true, sequencer, destinations);
-        source.assigned += len;
-        (source.tail, source.active_pass) = (source.assigned, pass);
+        let len = tail - source.assigned;
+        (source.assigned, source.tail, source.active_pass) = (tail, tail, pass);
+        let handed_out = broadcast.hand_out(len, true, sequencer, destinations);
         board.fast_path_runs.increment_alone();
         sequencer.publish(0);
 
         reach_waiters();
-        let has_parked = state.parker().has_own_waiter() || broadcast.has_parked_member();
-        if has_parked {
+        handed_out.wake_parked(destinations);
+        let has_parked_writer = state.parker().has_own_waiter();
+        if has_parked_writer {
             std::hint::cold_path();
-            broadcast.wake_members(destinations);
             sources.wake_writer(id);
         }
-        Some(has_parked)
+        Some(has_parked_writer || destinations.has_receivers_to_wake())
     }
 
     /// Runs the turns of an outbox up to the position `tail`.

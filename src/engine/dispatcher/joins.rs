@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   joining thread    reads the tails of the group's lanes, and submits them with its change
-//!   pass              applies the change: the member is a destination of the lanes, and gets no run yet
+//!   pass              applies the change: the lanes stop streaming, and the member gets no run yet
 //!                     assigns the marks
 //!                     assigns the numbers up to these tails, to the earlier members
 //!                     the member begins: `joined_at` is the clock
@@ -17,10 +17,9 @@
 //! joins and leaves in the order in which they were submitted.
 
 use super::Dispatcher;
-use super::broadcast;
 use super::source::{Broadcast, SourceKind};
-use crate::engine::board::{Join, Leave, Membership, Sent};
-use crate::engine::lane::{Inbox, LaneState};
+use crate::engine::board::{Join, Leave, Sent};
+use crate::engine::lane::{GroupBacklog, Inbox, LaneState};
 use crate::sync::Arc;
 
 /// A change of a group's members that waits until the messages before it have their numbers.
@@ -33,9 +32,8 @@ pub(super) enum OpenChange {
 impl Dispatcher {
     /// Applies the change by which a receiver joins. It begins at once if no message has to get its number first.
     pub(super) fn add_join(&mut self, join: Join, new_inbox: Option<Arc<Inbox>>) {
-        for membership in &join.memberships {
-            broadcast::add_member(membership, &mut self.sources, &mut self.destinations);
-        }
+        // The member has had no run by which it would know them.
+        join.member.iter().for_each(|member| self.end_streams(&member.backlog));
         if join.sent.is_empty() && self.joins.is_empty() {
             self.finish_join(&join, new_inbox);
         } else {
@@ -44,14 +42,11 @@ impl Dispatcher {
     }
 
     /// Applies the change by which a member leaves. It ends at once if no message has to get its number first.
-    pub(super) fn add_leave(&mut self, mut leave: Leave) {
+    pub(super) fn add_leave(&mut self, leave: Leave) {
         if leave.sent.is_empty() {
             return self.finish_leave(leave);
         }
 
-        // The next change can end a lane that has had no message, and would not tell a former member.
-        let unused = leave.memberships.extract_if(.., |it| it.lane.published().0 == 0);
-        unused.for_each(|membership| self.remove_member(&membership));
         self.joins.push(OpenChange::Leave(leave));
     }
 
@@ -81,15 +76,13 @@ impl Dispatcher {
         }
     }
 
-    fn finish_join(&mut self, Join { memberships, sent }: &Join, new_inbox: Option<Arc<Inbox>>) {
+    fn finish_join(&mut self, Join { member, sent }: &Join, new_inbox: Option<Arc<Inbox>>) {
         self.assign_all_sent(sent);
         new_inbox.inspect(|inbox| inbox.set_joined_at(self.sequencer.now()));
-        for membership in memberships {
-            broadcast::begin_member(membership, &mut self.sources);
-        }
+        member.iter().for_each(|member| member.begin(&mut self.destinations));
     }
 
-    fn finish_leave(&mut self, Leave { inbox, memberships, sent, stop_stage }: Leave) {
+    fn finish_leave(&mut self, Leave { inbox, member, sent, stop_stage }: Leave) {
         self.assign_all_sent(&sent);
         if let Some(stop_stage) = stop_stage {
             stop_stage(self.sequencer.now());
@@ -98,12 +91,17 @@ impl Dispatcher {
                 self.destinations.wake_receiver(id);
             }
         }
-        memberships.iter().for_each(|membership| self.remove_member(membership));
+        member.inspect(|member| member.end(&mut self.destinations));
     }
 
-    fn remove_member(&mut self, membership: &Membership) {
-        let Self { sequencer, sources, destinations, .. } = self;
-        broadcast::remove_member(membership, sequencer, sources, destinations);
+    /// Makes the lanes of a group eager. The next poll of the sources finds what they have.
+    pub(super) fn end_streams(&mut self, backlog: &GroupBacklog) {
+        match backlog.end_streams() {
+            Some(true) => self.sources.set_needs_barrier(),
+            // Pairs with the fence of each writer: the poll finds its message, or the writer sees its wake-up flag.
+            Some(false) => fence!("pass.member.fence", SeqCst),
+            None => {}
+        }
     }
 
     fn assign_all_sent(&mut self, sent: &[Sent]) {

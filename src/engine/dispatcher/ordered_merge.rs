@@ -271,18 +271,12 @@ fn hand_out_run(
     let source = &mut sources[id];
     let SourceKind::Forwarder(forwarder) = &mut source.kind else { return None };
     let (explicit, start) = (&forwarder.explicit, source.assigned);
-    let end = match &forwarder.recipients {
-        Recipients::One(_) => source.tail,
-        Recipients::Group(broadcast) => {
-            broadcast.next_start(start).map_or(source.tail, |at| at.min(source.tail))
-        }
-    };
-    let SeqSpan { len, first, mask, last } = explicit.span(start, end, stop);
+    let SeqSpan { len, first, mask, last } = explicit.span(start, source.tail, stop);
     source.assigned += len;
     let is_all = source.assigned == source.tail;
     let ends = is_all && source.ended;
-    let run = Run { len: len as u32, first_seq: first, mask, last: ends, ..Run::default() };
-    forwarder.recipients.hand_out(run, start, destinations);
+    let run = Run { len: len as u32, first_seq: first, detail: mask, last: ends, ..Run::default() };
+    forwarder.recipients.hand_out(run, destinations);
     explicit.state().set_assigned(source.assigned, last);
     let next = (!is_all).then(|| explicit.seq(source.assigned));
     forwarder.is_queued = next.is_some();
@@ -308,7 +302,7 @@ fn finish(
     // The receiver does not know a forwarder that has had no message. The writer has withdrawn it.
     if source.assigned > 0 {
         let run = Run { first_seq: sequencer.last(), last: true, ..Run::default() };
-        forwarder.recipients.hand_out(run, source.assigned, destinations);
+        forwarder.recipients.hand_out(run, destinations);
     }
     release(id, sources, destinations);
 }
@@ -318,32 +312,44 @@ fn release(id: usize, sources: &mut Sources, destinations: &mut Destinations) {
     let SourceKind::Forwarder(forwarder) = source.kind else { return };
     match forwarder.recipients {
         Recipients::One(route) => destinations.end_source(route.destination),
-        Recipients::Group(broadcast) => {
-            for member in broadcast.members {
-                destinations.end_broadcaster(member.route.destination, id);
-            }
-        }
+        Recipients::Group(broadcast) => broadcast.group.release(destinations),
     }
 }
 
 impl Recipients {
-    /// Hands out a run that begins at `position`. Its key is still missing.
-    fn hand_out(&self, run: Run, position: u64, destinations: &mut Destinations) {
+    /// Hands out a run. Its key is still missing.
+    fn hand_out(&self, run: Run, destinations: &mut Destinations) {
         match self {
             Self::One(Route { destination, key }) => {
                 destinations.deliver_to(*destination).push(Run { key: *key, ..run });
             }
-            Self::Group(broadcast) => {
-                broadcast.hand_out(run, position, destinations);
-                broadcast.wake_members(destinations);
-            }
+            Self::Group(broadcast) => broadcast.forward(run, destinations),
         }
     }
 }
 
 impl Broadcast {
-    /// The first position after `position` at which a member begins.
-    fn next_start(&self, position: u64) -> Option<u64> {
-        self.members.iter().map(|member| member.start).filter(|&start| start > position).min()
+    /// Hands out a run in parts whose numbers are adjacent. The lane of a forwarder never streams.
+    fn forward(&self, run: Run, destinations: &mut Destinations) {
+        let mut mask = run.mask();
+        if mask == 0 && run.len > 0 {
+            self.group
+                .hand_out(run.first_seq, run.len.into(), u64::MAX, true, destinations)
+                .wake_all(destinations);
+        }
+        while mask != 0 {
+            let offset = mask.trailing_zeros();
+            let len = (mask >> offset).trailing_ones();
+            self.group
+                .hand_out(
+                    run.first_seq + u64::from(offset),
+                    len.into(),
+                    u64::MAX,
+                    true,
+                    destinations,
+                )
+                .wake_all(destinations);
+            mask &= u64::MAX.unbounded_shl(offset + len);
+        }
     }
 }

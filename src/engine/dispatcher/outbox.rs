@@ -11,7 +11,6 @@
 //! own: its target is a group, has gone, or is not known yet. Many messages in a row for one target also take a step.
 //! So no message overtakes an earlier one.
 
-use super::broadcast;
 use super::destinations::{Destination, Destinations};
 use super::marks;
 use super::sequencer::Sequencer;
@@ -155,10 +154,9 @@ impl OutboxTurn<'_> {
         let run = Run { len: len as u32, ..Run::default() };
         let route = target.route.filter(|route| !destinations[route.destination].gone);
         // The flags are cleared before the entries are written, as for a window.
-        if let Some(broadcast) = &target.broadcast {
+        if let Some(broadcast) = &mut target.broadcast {
             outbox.log.state().clear_needs_pass(keeps_flags);
-            broadcast.assign(run, target.assigned, keeps_flags, sequencer, destinations);
-            broadcast.wake_members(destinations);
+            broadcast.assign(len, keeps_flags, sequencer, destinations);
         } else if let Some(Route { destination, key }) = route {
             target.clear_wakeup_flag(&destinations[destination], keeps_flags);
             outbox.log.state().clear_needs_pass(keeps_flags);
@@ -199,7 +197,7 @@ pub(super) fn finish_target(
     destinations: &mut Destinations,
 ) {
     let Some(mut target) = sources[id].outbox_mut().targets[index].take() else { return };
-    end_recipients(id, &mut target, sequencer, sources, destinations);
+    end_recipients(&mut target, sequencer, destinations);
     target.lane.release();
 }
 
@@ -222,7 +220,7 @@ pub(super) fn try_retire(
         reach_suspended_writers();
         if is_assigned() {
             target.lane.revoke_at(target.assigned);
-            end_recipients(id, &mut target, sequencer, sources, destinations);
+            end_recipients(&mut target, sequencer, destinations);
             sources.wake_writer(id);
         } else {
             target.lane.resume();
@@ -233,10 +231,8 @@ pub(super) fn try_retire(
 
 /// Tells the receivers of a target that its lane has ended.
 fn end_recipients(
-    id: usize,
     target: &mut OutboxTarget,
     sequencer: &Sequencer,
-    sources: &Sources,
     destinations: &mut Destinations,
 ) {
     if let Some(Route { destination: to, key }) = target.route.take() {
@@ -248,13 +244,8 @@ fn end_recipients(
         destinations.wake_receiver(to);
         destinations.end_source(to);
     }
-    for member in target.broadcast.take().map_or_else(Vec::new, |broadcast| broadcast.members) {
-        if target.assigned > 0 {
-            broadcast::end_member(id, member, target.assigned, sequencer, sources, destinations);
-        } else {
-            // The member does not know a lane that has had no message, so it gets no last run.
-            destinations.end_broadcaster(member.route.destination, id);
-        }
+    if let Some(broadcast) = target.broadcast.take() {
+        broadcast.group.release(destinations);
     }
 }
 
@@ -290,8 +281,8 @@ impl OutboxTarget {
             key,
             len,
             first_seq: first_seq + u64::from(lowest),
-            mask: if is_adjacent { 0 } else { mask },
-            last: false,
+            detail: if is_adjacent { 0 } else { mask },
+            ..Run::default()
         };
         destinations.deliver_to(to).push(run);
         self.assigned += u64::from(len);

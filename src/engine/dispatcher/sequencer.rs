@@ -17,12 +17,22 @@ pub(super) struct Sequencer {
     is_reserved: bool,
     /// How often the shard has taken reservations. Wraps.
     epoch: u32,
+    /// How many runs of broadcasts the shard has numbered.
+    broadcast_runs: u64,
 }
 
 impl Sequencer {
     pub(super) fn new(board: Arc<Board>, global: Arc<Global>) -> Self {
         let last = global.clock.now();
-        Self { last, unpublished: None, is_reserved: false, epoch: 0, board, global }
+        Self {
+            last,
+            unpublished: None,
+            is_reserved: false,
+            epoch: 0,
+            broadcast_runs: 0,
+            board,
+            global,
+        }
     }
 
     /// The last number that the shard has claimed, or a later one of the clock.
@@ -53,6 +63,13 @@ impl Sequencer {
         let first = self.global.clock.claim_run(len);
         self.last = first + (len - 1);
         first
+    }
+
+    /// Counts a run of broadcasts. Returns how many there have been.
+    #[inline]
+    pub(super) fn count_broadcast_run(&mut self) -> u64 {
+        self.broadcast_runs += 1;
+        self.broadcast_runs
     }
 
     /// Claims a sequence number for a mark, unless the mark was withdrawn or the engine is closed.

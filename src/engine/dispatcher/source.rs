@@ -4,10 +4,7 @@
 //! follower, a source is the lane of a forwarder, whose messages come with their sequence numbers.
 
 use crate::engine::board::{Chain, Origin, QUEUE_LINK};
-use crate::engine::lane::{
-    ExplicitSeqs, LaneState, NO_POSITION, NewLane, SubscriberCursor, TargetLog,
-};
-use crate::engine::wait::Parker;
+use crate::engine::lane::{ExplicitSeqs, GroupLane, LaneState, NO_POSITION, NewLane, TargetLog};
 use crate::sync::Arc;
 
 /// A turn assigns sequence numbers to at most this many messages of a source, so that the others do not wait for long.
@@ -88,24 +85,19 @@ pub(super) struct Broadcast {
     pub(super) lane: Arc<LaneState>,
     /// The lane of the sender that this broadcaster was before. All of its messages come first.
     pub(super) predecessor: Option<Arc<LaneState>>,
-    pub(super) members: Vec<Member>,
+    pub(super) group: GroupLane,
+    /// Which of the shard's runs of broadcasts was the lane's last one.
+    pub(super) last_run: Option<u64>,
 }
 
 impl Broadcast {
-    /// A broadcast lane without members.
-    pub(super) fn new(lane: Arc<LaneState>, predecessor: Option<Arc<LaneState>>) -> Self {
-        Self { lane, predecessor, members: Vec::new() }
+    pub(super) fn new(
+        lane: Arc<LaneState>,
+        predecessor: Option<Arc<LaneState>>,
+        group: GroupLane,
+    ) -> Self {
+        Self { lane, predecessor, group, last_run: None }
     }
-}
-
-/// One receiver of a [`Broadcast`].
-pub(super) struct Member {
-    pub(super) cursor: Arc<SubscriberCursor>,
-    pub(super) route: Route,
-    /// Where its receiver waits.
-    pub(super) parker: Arc<Parker>,
-    /// The position of its first message; [`NO_POSITION`] until it [begins](super::joins).
-    pub(super) start: u64,
 }
 
 /// An outbox: a log that names the target of each message, and one lane for each target.
@@ -232,6 +224,17 @@ impl SourceState {
             _ => &[],
         };
         std::iter::once(self.state()).chain(targets.iter().flatten().map(|target| &*target.lane))
+    }
+
+    /// The source's lanes to groups, unless it is a forwarder.
+    pub(super) fn broadcasts(&self) -> impl Iterator<Item = &Broadcast> {
+        let (own, targets) = match &self.kind {
+            SourceKind::Broadcast(broadcast) => (Some(broadcast), &[][..]),
+            SourceKind::Outbox(outbox) => (None, &*outbox.targets),
+            _ => (None, &[][..]),
+        };
+        own.into_iter()
+            .chain(targets.iter().flatten().filter_map(|target| target.broadcast.as_deref()))
     }
 
     /// The outbox that this source is known to be.

@@ -7,7 +7,7 @@ use slab::Slab;
 use super::absorb::NewIds;
 use super::active_set::{ActiveSet, ActivityLimits};
 use super::gates::Gates;
-use super::source::{Broadcast, Phase, Recipients, SourceKind, SourceState};
+use super::source::{Phase, SourceKind, SourceState};
 use crate::engine::board::{Mark, Origin};
 use crate::engine::lane::NO_POSITION;
 use crate::engine::wait::{Parker, ReadySet};
@@ -28,8 +28,8 @@ pub(super) struct Sources {
     keeps_flags: bool,
     /// The pass leaves something to be done, so another has to follow.
     needs_pass: bool,
-    /// Members have joined since a pass last polled the sources.
-    members_joined: bool,
+    /// Lanes have got their wake-up flags since a pass last polled the sources.
+    needs_barrier: bool,
     /// How many passes have begun.
     passes: u64,
     /// How many sources are broadcasters, outboxes or forwarders.
@@ -88,13 +88,9 @@ impl Sources {
         id
     }
 
-    /// Takes over the sources of another shard. Returns their new ids.
-    pub(super) fn absorb(
-        &mut self,
-        other: &mut Self,
-        destinations: &NewIds,
-        ready: &ReadySet,
-    ) -> NewIds {
+    /// Takes over the sources of another shard.
+
+    pub(super) fn absorb(&mut self, other: &mut Self, destinations: &NewIds, ready: &ReadySet) {
         let gates = self.gates.absorb(&mut other.gates);
         if other.serves_spinning && !std::mem::replace(&mut self.serves_spinning, true) {
             self.iter_mut().for_each(|source| source.can_idle = false);
@@ -109,14 +105,13 @@ impl Sources {
             // Its writer may set a bit in the other shard's ready set still. So it joins as a new source does.
             let source = &mut self.slab[id];
             source.phase = Phase::Active;
-            // A flag needs a barrier in the next pass, as a new member does.
-            self.members_joined |= source.state().set_needs_pass();
+            // A flag needs a barrier in the next pass.
+            self.needs_barrier |= source.state().set_needs_pass();
             self.active.join(id, source, self.passes);
         }
         self.writers_to_wake.extend(other.writers_to_wake.drain(..).filter_map(|id| ids.find(id)));
         self.revoked_to_wake.append(&mut other.revoked_to_wake);
-        self.members_joined |= other.members_joined;
-        ids
+        self.needs_barrier |= other.needs_barrier;
     }
 
     /// Whether a source can have messages for other receivers than one, or for none.
@@ -269,35 +264,14 @@ impl Sources {
         None
     }
 
-    // Broadcasts.
-
-    /// Notes that a member has joined.
-    pub(super) fn set_members_joined(&mut self) {
-        self.members_joined = true;
+    /// Has the next poll of the sources begin with a heavy barrier.
+    pub(super) fn set_needs_barrier(&mut self) {
+        self.needs_barrier = true;
     }
 
-    /// Whether members have joined since the last call.
-    pub(super) fn take_members_joined(&mut self) -> bool {
-        std::mem::take(&mut self.members_joined)
-    }
-
-    /// The broadcast of a source; of an outbox, that of a target. None if the source is no broadcast.
-    pub(super) fn broadcast_mut(
-        &mut self,
-        id: usize,
-        target: Option<u16>,
-    ) -> Option<&mut Broadcast> {
-        match (&mut self.slab.get_mut(id)?.kind, target) {
-            (SourceKind::Broadcast(broadcast), None) => Some(broadcast),
-            (SourceKind::Forwarder(forwarder), None) => match &mut forwarder.recipients {
-                Recipients::Group(broadcast) => Some(broadcast),
-                Recipients::One(_) => None,
-            },
-            (SourceKind::Outbox(outbox), Some(target)) => {
-                outbox.targets.get_mut(usize::from(target))?.as_mut()?.broadcast.as_deref_mut()
-            }
-            _ => None,
-        }
+    /// Whether that barrier is due.
+    pub(super) fn take_needs_barrier(&mut self) -> bool {
+        std::mem::take(&mut self.needs_barrier)
     }
 }
 

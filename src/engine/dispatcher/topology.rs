@@ -6,12 +6,12 @@
 use std::collections::VecDeque;
 
 use super::Dispatcher;
-use super::broadcast;
 use super::destinations::close_inbox;
 use super::outbox;
 use super::source::{Broadcast, OutboxState, OutboxTarget, Recipients, SourceKind, TopologyCheck};
 use super::sources::Sources;
-use crate::engine::board::{Change, Claims, Membership, NewWriter, Post, Readers, Topology};
+use crate::engine::board::{Change, Claims, NewWriter, Post, Readers, Topology};
+use crate::engine::lane::Inboxes;
 use crate::engine::lane::{ExplicitSeqs, Inbox, LaneState, TargetLog};
 use crate::sync::Arc;
 
@@ -37,13 +37,6 @@ impl Shutdown {
         }
     }
 
-    fn close_members(self, memberships: &[Membership]) {
-        for Membership { lane, inbox, .. } in memberships {
-            self.close_lane(lane);
-            close_inbox(inbox);
-        }
-    }
-
     /// Closes the ends that a post names, which no pass will apply any more.
     fn close_post(self, post: &Post) {
         if let Post::Join { lane, inbox, .. } = post {
@@ -55,23 +48,21 @@ impl Shutdown {
     /// Closes the ends that a change names, which no pass will apply any more.
     fn close_change(self, change: &Change) {
         match change {
-            Change::RemoveReceiver { inbox } => close_inbox(inbox),
-            Change::AddReceiver { inbox, join } => {
-                close_inbox(inbox);
-                self.close_members(&join.memberships);
+            Change::AddReceiver { inbox, .. } | Change::RemoveReceiver { inbox } => {
+                close_inbox(inbox)
             }
-            Change::AddMembers { join } => self.close_members(&join.memberships),
-            Change::RemoveMembers { leave } => self.close_members(&leave.memberships),
+            Change::AddMembers { .. }
+            | Change::RemoveMembers { .. }
+            | Change::EndStreams { .. }
+            | Change::RemoveGroup { .. } => {}
             Change::AddWriter { writer, readers } => {
                 self.close_lane(match writer {
                     NewWriter::Lane { lane, .. } | NewWriter::Target { lane, .. } => lane,
                     NewWriter::Forwarder(explicit_seqs) => explicit_seqs.state(),
                     NewWriter::Outbox(log) => log.state(),
                 });
-                match readers {
-                    Readers::None => {}
-                    Readers::One { inbox, .. } => close_inbox(inbox),
-                    Readers::Group(members) => self.close_members(members),
+                if let Readers::One { inbox, .. } = readers {
+                    close_inbox(inbox);
                 }
             }
             Change::EndSource { source } => self.close_lane(source.state()),
@@ -175,6 +166,8 @@ impl Dispatcher {
             Change::AddWriter { writer, readers } => self.add_writer(writer, &readers),
             Change::AddMembers { join } => self.add_join(join, None),
             Change::RemoveMembers { leave } => self.add_leave(*leave),
+            Change::RemoveGroup { backlog } => backlog.abandon(&mut self.destinations),
+            Change::EndStreams { backlog } => self.end_streams(&backlog),
             Change::EndSource { source } => self.reactivate(source.state()),
             Change::RemoveTarget { log, target } => self.remove_target(&log, target),
             Change::RetireTarget { log, lane } => self.retire_target(&log, &lane),
@@ -187,13 +180,14 @@ impl Dispatcher {
 
     fn add_writer(&mut self, writer: NewWriter, readers: &Readers) {
         // If the receiver has gone, a lane joins all the same, and its messages are skipped.
-        let (route, members) = match readers {
+        let (route, group) = match readers {
             Readers::None => (None, None),
             Readers::One { inbox, key } => (self.destinations.connect(inbox, *key), None),
-            Readers::Group(members) => (None, Some(members)),
+            Readers::Group(group) => (None, Some(group)),
         };
-        let broadcast =
-            |lane: &Arc<LaneState>, after| members.map(|_| Broadcast::new(lane.clone(), after));
+        let broadcast = |lane: &Arc<LaneState>, after| {
+            group.map(|group| Broadcast::new(lane.clone(), after, group.clone()))
+        };
 
         match writer {
             NewWriter::Lane { lane, after } => self.add_source(match broadcast(&lane, after) {
@@ -210,11 +204,6 @@ impl Dispatcher {
                 let broadcast = broadcast(&lane, None).map(Box::new);
                 self.add_target(&log, index, OutboxTarget::new(lane, route, broadcast));
             }
-        }
-
-        for membership in members.into_iter().flatten() {
-            broadcast::add_member(membership, &mut self.sources, &mut self.destinations);
-            broadcast::begin_member(membership, &mut self.sources);
         }
     }
 
@@ -240,7 +229,7 @@ impl Dispatcher {
                 Post::Join { lane, inbox, new } => {
                     self.destinations.add(&inbox);
                     let route = self.destinations.connect(&inbox, new.key);
-                    route.inspect(|_| inbox.add_lane(new.key, new.capacity, None));
+                    route.inspect(|_| inbox.add_lane(new.capacity));
                     self.add_source(SourceKind::Lane { lane, route, new: Some(new) });
                     // Now, since the first pass that finds a message of the lane can come much later.
                     self.work.reserve(1);
@@ -269,7 +258,10 @@ impl Dispatcher {
     /// Prepares the shard for passes without a system call or an allocation.
     pub(super) fn prepare_for_spinning(&mut self) {
         // Each reservation with numbers becomes a run. Each source can have a few without.
-        let reservations = self.destinations.prepare_for_spinning() + 2 * self.sources.len();
+        let broadcasts = self.sources.iter().flat_map(|(_, source)| source.broadcasts());
+        let of_groups: usize = broadcasts.map(|it| it.group.backlog.prepare_for_spinning()).sum();
+        let reservations =
+            of_groups + self.destinations.prepare_for_spinning() + 2 * self.sources.len();
         // `Claims` would free memory that is no larger than its own.
         self.claims.reserve(reservations + Claims::new().capacity() + 1);
         self.work.reserve(self.sources.len());
@@ -289,6 +281,9 @@ impl Dispatcher {
             target.lane.release();
             if let Some(route) = target.route {
                 self.destinations.end_source(route.destination);
+            }
+            if let Some(broadcast) = target.broadcast {
+                broadcast.group.release(&mut self.destinations);
             }
             return;
         };
@@ -335,11 +330,7 @@ impl Dispatcher {
         let Self { sources, destinations, .. } = self;
         let Some(id) = inbox.destination_id() else { return };
         inbox.clear_destination();
-        let destination = &mut destinations[id];
-        destination.gone = true;
-        for source in std::mem::take(&mut destination.broadcasters) {
-            broadcast::drop_member(source, id, sources, destinations);
-        }
+        destinations[id].gone = true;
         if let Some(merge) = &mut self.merge {
             merge.abandon(id, sources);
         }

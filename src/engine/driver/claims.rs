@@ -119,13 +119,20 @@ impl Shard {
         Some(has_effects.is_some())
     }
 
-    /// Runs the step of an outbox for its writer, whose receiver is parked. False if the writer has to request a pass.
-    pub(crate) fn step_as_writer(&self, log: &LaneState) -> bool {
-        // Only a pass clears the flag of the log, and serves the waiters for the clock that have set it.
+    /// Runs the step of a broadcaster or an outbox for its writer, after a message on this lane. False if the writer has
+    /// to request a pass. Only that clears the flag of a lane that streams.
+    #[inline(always)]
+    pub(crate) fn step_as_writer(&self, source: &LaneState, lane: &LaneState) -> bool {
         let has_stepped =
-            self.allows_fast_path() && !log.needs_pass() && self.try_step(log) == Some(true);
-        let steps = &self.live().board.fast_path_runs;
-        if has_stepped && steps.get().is_multiple_of(WRITER_STEPS_PER_SWEEP) {
+            self.allows_fast_path() && lane.stream() == 0 && self.try_step(source) == Some(true);
+        if has_stepped
+            && self.live().board.fast_path_runs.get().is_multiple_of(WRITER_STEPS_PER_SWEEP)
+        {
+            std::hint::cold_path();
+            if lane.is_of_group() {
+                // These steps can keep the members so busy that they never look at their other lanes.
+                self.try_pass();
+            }
             self.sweep_while_busy();
         }
         has_stepped

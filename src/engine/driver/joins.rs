@@ -85,7 +85,7 @@ impl Shard {
 
     /// Tells the dispatcher and the receiver that a lane with a bell has ended.
     pub(crate) fn post_end(&self, lane: &Arc<LaneState>, inbox: &Arc<Inbox>) {
-        let is_last = lane.stop_counting() && inbox.sources.end();
+        let is_last = lane.stop_counting() && inbox.end_source();
         let is_joined = !(lane.is_unjoined() && lane.claim_unjoined());
         if is_joined {
             self.post(Post::End { lane: lane.clone() });

@@ -34,8 +34,19 @@ impl Shard {
     /// waits for a pass.
     #[inline(always)]
     pub(crate) fn is_settled(&self) -> bool {
-        // A shard that was absorbed takes the long way, which keeps this free of calls.
-        self.board.lock.is_in_use() && !self.board.has_changes() && self.board.has_handed_out_all()
+        let board = if self.board.lock.is_in_use() {
+            &self.board
+        } else {
+            std::hint::cold_path();
+            // A longer chain of successors takes the long way, which keeps this free of calls.
+            match self.successor.get() {
+                Some(next) if self.board.lock.is_retired() && next.board.lock.is_in_use() => {
+                    &next.board
+                }
+                _ => return false,
+            }
+        };
+        !board.has_changes() && board.has_handed_out_all()
     }
 
     /// Whether the shard has no work that the lanes of a receiver would not show. The caller reads its inbox next.

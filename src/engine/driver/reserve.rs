@@ -171,7 +171,9 @@ impl Shard {
         let board = &self.board;
         // No change concerns the messages of a lane with a bell.
         let waits_for_change = || {
-            board.topology.is_pass_due() || board.description.needs_pass() || source.id().is_none()
+            board.topology.due_pass.is_set()
+                || board.description.needs_pass()
+                || source.id().is_none()
         };
         board.marks.has_pending()
             || source.is_closed()

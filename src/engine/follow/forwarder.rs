@@ -16,6 +16,7 @@ use crate::engine::driver::{Shard, TaskWait};
 use crate::engine::error::{
     AddressError, AdvanceError, ForwardError, ForwardReason, ForwardTimeoutError, TryForwardError,
 };
+use crate::engine::lane::LaneState;
 use crate::engine::lane::{
     CLOSING, ExplicitSeqs, Lane, NEEDS_PASS, POISONED, Producer, RECEIVER_GONE,
 };
@@ -142,13 +143,8 @@ impl<T: Send + 'static> Forwarder<T> {
     /// Opens a lane to all members of a group, which they share.
     pub(crate) fn to_group(group: Group<T>, lane: Arc<Lane<T>>) -> Self {
         let explicit_seqs = ExplicitSeqs::new(lane.state().clone(), lane.capacity());
-        group.state.add_lane(lane.clone(), NewWriter::Forwarder(explicit_seqs.clone()));
+        let producer = group.state.add_lane(lane, NewWriter::Forwarder(explicit_seqs.clone()));
         let (shard, passed) = (group.shard().clone(), explicit_seqs.state().advanced_to());
-        let mut producer = Producer::new(lane, shard.global.closing.clone());
-        if shard.is_closing() {
-            // The closing engine may have missed the lane on the group's list.
-            producer.close();
-        }
         trace::joined(Participant::GroupForwarder(group.name()));
         Self {
             producer,
@@ -319,7 +315,7 @@ impl<T: Send + 'static> Forwarder<T> {
         state.advance_to(self.passed);
         let flags = state.check_flags();
         if flags & NEEDS_PASS != 0 {
-            self.shard.notify_dispatcher(state);
+            self.shard.notify_dispatcher(state, state);
         }
         if flags & (RECEIVER_GONE | POISONED | CLOSING) != 0 {
             return Err(AdvanceError);
@@ -390,7 +386,7 @@ impl<T: Send + 'static> Forwarder<T> {
             let may_publish = has_free_slot && !producer.state().is_refused();
             let taken = if may_publish { value.take()? } else { return Some(()) };
             let position = producer.tail();
-            value = producer.push(taken).err();
+            value = producer.push_admitted(taken).err();
             if value.is_none() {
                 explicit_seqs.write(position, number);
                 producer.state().publish(producer.tail());
@@ -435,7 +431,7 @@ impl<T: Send + 'static> Clone for Forwarder<T> {
                 Self::join_or_closed(&Address::new(&self.shard, endpoint))
             }
             Recipients::Group(group) => {
-                let lane = self.producer.lane().new_like().expect("a group's lane is shared");
+                let lane = self.producer.lane().blank(Arc::new(LaneState::new(Arc::default())));
                 Self::to_group(group.clone(), lane)
             }
         }
@@ -450,16 +446,17 @@ impl<T: Send + 'static> Drop for Forwarder<T> {
                 endpoint.forwarded.prune(self.shard.clock().now());
             }
             Recipients::Group(group) => {
-                // Before the end is published, so that the dispatcher knows a member that joins before it sees the end.
-                group.state.remove_lane(self.producer.lane().state(), self.producer.tail() > 0);
-                self.producer.end();
+                group.state.end_lane(&mut self.producer);
                 group.state.prune_forwarded();
             }
         }
         let lane = self.producer.lane().state().clone();
         self.shard.submit_change(Change::EndSource { source: Origin::Lane(lane) });
         match &self.to {
-            Recipients::Group(group) => trace::left(Participant::GroupForwarder(group.name())),
+            Recipients::Group(group) => {
+                drop(group.state.backlog.take_garbage());
+                trace::left(Participant::GroupForwarder(group.name()));
+            }
             // A forwarder that never joined has no label.
             Recipients::Receiver { .. } => {
                 if let Some(label) = self.producer.state().receiver_label.get() {

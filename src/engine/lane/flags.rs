@@ -34,8 +34,8 @@
 //! **`IS_NEW`** has a lane's first message numbered before a later `send_stamped`: see `driver/sweep.rs`.
 //!
 //! **`NEEDS_FENCE`** costs the sender some nanoseconds a message. One heavy barrier has told the sender of it, so a
-//! receiver that parks once for each message needs no other. It is a count, because each subscriber of a broadcaster
-//! asks for itself. A receiver takes its request back when it has read many messages without parking, or leaves.
+//! receiver that parks once for each message needs no other. The receiver takes its request back when it has read
+//! many messages without parking. For the lane of a group, passes set and clear both flags (`backlog/streams.rs`).
 
 /// A pass has to follow the next message.
 pub(crate) const NEEDS_PASS: u32 = 1;
@@ -66,10 +66,8 @@ pub(crate) const NEEDS_RING: u32 = 1 << 12;
 pub(crate) const IS_NEW: u32 = 1 << 13;
 /// The lane has a bell, and its join was not posted yet: see `board/posts.rs`.
 pub(crate) const UNJOINED: u32 = 1 << 14;
-/// One receiver has asked the sender to pass a fence after each publication.
-pub(super) const FENCE_REQUEST: u32 = 1 << 16;
-/// The bits that count these requests.
-pub(super) const NEEDS_FENCE: u32 = !(FENCE_REQUEST - 1);
+/// The sender has to pass a fence after each publication.
+pub(super) const NEEDS_FENCE: u32 = 1 << 15;
 
 /// The flags after which the sender tells the receiver or the dispatcher of its message. That can run user code.
 pub(crate) const WAKE_FLAGS: u32 = NEEDS_PASS | NEEDS_RING | IS_NEW;

@@ -16,9 +16,9 @@ use std::any::Any;
 use std::mem::{MaybeUninit, needs_drop};
 use std::ops::Deref;
 
+use super::growth::{RingPlace, Rings};
 use super::inbox::Inbox;
 use super::state::LaneState;
-use super::subscriber::Subscribers;
 use super::target_log::TargetLog;
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, UnsafeCell, drop_catching, prefetch, resume_panic};
@@ -32,16 +32,20 @@ pub(super) type Slot<T> = UnsafeCell<MaybeUninit<T>>;
 pub(crate) struct Lane<T> {
     pub(crate) state: Arc<LaneState>,
     /// Empty until the first message. The producer writes it once, before its first publication.
-    pub(super) slots: UnsafeCell<Box<[Slot<T>]>>,
+    pub(super) memory: UnsafeCell<Memory<T>>,
     pub(crate) capacity: usize,
     /// Of a `Sender`'s lane: the inbox of its receiver.
     inbox: Option<Arc<Inbox>>,
     /// Of an outbox's lane: the log of the outbox.
     pub(super) target_log: Option<Arc<TargetLog>>,
-    /// Of a broadcaster's lane.
-    pub(super) subscribers: Option<Subscribers>,
-    /// Of a broadcaster's lane: how a subscriber gets a message of its own.
+    /// Of a broadcaster's lane: how a member gets a message of its own.
     pub(super) clone: Option<fn(&T) -> T>,
+}
+
+/// The slots of all rings of a lane.
+pub(super) struct Memory<T> {
+    pub(super) slots: Box<[Slot<T>]>,
+    pub(super) rings: Rings,
 }
 
 /// A lane, for code that touches no message.
@@ -55,8 +59,8 @@ pub(crate) trait AnyLane: Any + Send + Sync {
     /// Returns the log of the outbox that this lane belongs to.
     fn target_log(&self) -> Option<&Arc<TargetLog>>;
 
-    /// Returns the subscribers of a broadcaster's lane.
-    fn subscribers(&self) -> Option<&Subscribers>;
+    /// Returns the address of a published message's slot, and how many positions from there on have adjacent slots.
+    fn locate(&self, position: u64) -> (u64, u64);
 
     /// Returns the inbox of a `Sender`'s receiver.
     fn inbox(&self) -> Option<&Arc<Inbox>>;
@@ -75,8 +79,12 @@ impl<T: Send + 'static> AnyLane for Lane<T> {
         self.target_log.as_ref()
     }
 
-    fn subscribers(&self) -> Option<&Subscribers> {
-        self.subscribers.as_ref()
+    fn locate(&self, position: u64) -> (u64, u64) {
+        let Memory { slots, rings } = self.memory();
+        let RingPlace { offset, len, end, .. } = rings.find(position);
+        let within = position as usize & (len - 1);
+        let address = slots.as_ptr().wrapping_add(offset + within).expose_provenance();
+        (address as u64, (end - position).min((len - within) as u64))
     }
 
     fn inbox(&self) -> Option<&Arc<Inbox>> {
@@ -99,7 +107,7 @@ impl<T: Send + 'static> Lane<T> {
 }
 
 // SAFETY: one thread moves a message in and another moves it out. Two threads never use a slot at the same time, by I1
-// to I4: the indices that separate them are published with Release and read with Acquire. `slots` is written before
+// to I4: the indices that separate them are published with Release and read with Acquire. `memory` is written before
 // all else. Several threads read a message by reference only in a lane made by `broadcast`, which requires `T: Sync`.
 unsafe impl<T: Send> Send for Lane<T> {}
 // SAFETY: as above. A shared reference reaches the slots only through the one Producer and the Consumers.
@@ -128,7 +136,7 @@ impl<T> Lane<T> {
         Self::create(capacity, place(LaneState::new(Arc::default())), Some(inbox), None, None)
     }
 
-    /// Makes a lane that any number of subscribers can read.
+    /// Makes a lane that any number of members can read.
     ///
     /// # Panics
     ///
@@ -155,18 +163,16 @@ impl<T> Lane<T> {
         Arc::new(Self {
             state,
             inbox,
-            slots: UnsafeCell::new(Box::default()),
+            memory: UnsafeCell::new(Memory { slots: Box::default(), rings: Rings::whole(1) }),
             capacity: capacity.next_power_of_two(),
             target_log,
-            subscribers: clone.is_some().then(Subscribers::default),
             clone,
         })
     }
 
-    /// Makes an empty lane of the same kind and capacity. None if this lane cannot have subscribers.
-    pub(crate) fn new_like(&self) -> Option<Arc<Self>> {
-        let (clone, state) = (self.clone?, Arc::new(LaneState::new(Arc::default())));
-        Some(Self::create(self.capacity, state, None, None, Some(clone)))
+    /// Makes an empty lane of a group like this one, with the given state.
+    pub(crate) fn blank(&self, state: Arc<LaneState>) -> Arc<Self> {
+        Self::create(self.capacity, state, None, None, self.clone)
     }
 
     /// Returns the indices and flags.
@@ -181,23 +187,25 @@ impl<T> Lane<T> {
 
     /// Whether the lane has one receiver, and belongs to no outbox. Then only that receiver frees slots.
     pub(crate) fn is_plain(&self) -> bool {
-        self.subscribers.is_none() && self.target_log.is_none()
+        self.clone.is_none() && self.target_log.is_none()
     }
 
     /// Returns the slots: none before the first message.
     #[inline(always)]
-    fn slots(&self) -> &[Slot<T>] {
-        // SAFETY: `slots` is written once, before the first publication, and both ends call this only later: the
+    pub(super) fn memory(&self) -> &Memory<T> {
+        // SAFETY: `memory` is written once, before the first publication, and both ends call this only later: the
         // producer has written it, and the consumer has a run (I2). So no thread writes it during this borrow.
-        self.slots.with(|slots| unsafe { &**slots })
+        self.memory.with(|memory| unsafe { &*memory })
     }
 
     /// Returns the slot of a position. The slots must have been allocated.
     fn slot(&self, position: u64) -> &Slot<T> {
-        &self.slots()[position as usize & (self.capacity - 1)]
+        let Memory { slots, rings } = self.memory();
+        let ring = rings.find(position);
+        &slots[ring.offset + (position as usize & (ring.len - 1))]
     }
 
-    /// Moves the message out of a slot that several subscribers have read by reference.
+    /// Moves the message out of a slot that several members have read by reference.
     ///
     /// # Safety
     ///
@@ -232,18 +240,24 @@ unsafe impl<T: Send> Send for LaneRef<T> {}
 unsafe impl<T: Send> Sync for LaneRef<T> {}
 
 impl<T> LaneRef<T> {
-    /// Refers to a lane. No slot may be used before [`find_slots`](Self::find_slots).
+    /// Refers to a lane. No slot may be used before [`enter_ring`](Self::enter_ring).
     pub(super) fn new(lane: Arc<Lane<T>>) -> Self {
         Self { state: &*lane.state, slots: std::ptr::null(), mask: lane.capacity - 1, lane }
     }
 
-    /// Notes where the slots are. The producer has allocated them.
+    /// Notes where the ring of a position is. The producer has allocated the slots.
+    pub(super) fn enter_ring(&mut self, position: u64) -> RingPlace {
+        let Memory { slots, rings } = self.lane.memory();
+        let ring = rings.find(position);
+        (self.slots, self.mask) = (slots.as_ptr().wrapping_add(ring.offset), ring.len - 1);
+        ring
+    }
+
+    /// For a member of a group: its slots from `index` on begin at an address that [`AnyLane::locate`] has returned.
     #[inline(always)]
-    pub(super) fn find_slots(&mut self) {
-        if self.slots.is_null() {
-            std::hint::cold_path();
-            self.slots = self.lane.slots().as_ptr();
-        }
+    pub(super) fn point_at(&mut self, index: u64, address: u64) {
+        let first = std::ptr::with_exposed_provenance::<Slot<T>>(address as usize);
+        (self.slots, self.mask) = (first.wrapping_sub(index as usize), usize::MAX);
     }
 
     #[inline(always)]
@@ -252,22 +266,24 @@ impl<T> LaneRef<T> {
         unsafe { &*self.state }
     }
 
+    /// Returns how many slots the current ring has.
     #[inline(always)]
-    pub(super) fn slot_count(&self) -> u64 {
+    pub(super) fn ring_len(&self) -> u64 {
         self.mask as u64 + 1
     }
 
     /// Returns the slot of a position.
     #[inline(always)]
     pub(super) fn slot(&self, position: u64) -> &Slot<T> {
-        // SAFETY: the lane keeps its `mask + 1` slots in place, and each end finds them before its first message.
+        // SAFETY: the lane keeps its slots in place, and each end enters the ring of a position before it uses that. A
+        // member uses only the slots of its run, and its group keeps their lane while it reads (I4).
         unsafe { &*self.address(position) }
     }
 
     /// Returns `len` slots from a position on, or fewer if the ring wraps.
     #[inline(always)]
     pub(super) fn span(&self, position: u64, len: u64) -> &[Slot<T>] {
-        let len = len.min((!position & self.mask as u64) + 1);
+        let len = len.min((!position & self.mask as u64).saturating_add(1));
         // SAFETY: as in `slot`. The span ends with the last slot at the latest.
         unsafe { std::slice::from_raw_parts(self.address(position), len as usize) }
     }
@@ -279,7 +295,7 @@ impl<T> LaneRef<T> {
     }
 
     #[inline(always)]
-    fn address(&self, position: u64) -> *const Slot<T> {
+    pub(super) fn address(&self, position: u64) -> *const Slot<T> {
         self.slots.wrapping_add(position as usize & self.mask)
     }
 }

@@ -65,8 +65,7 @@ impl Address<()> {
         let Some(Self { shard, .. }) = receivers.first() else { return then() };
         let endpoints = receivers.iter().map(|receiver| &receiver.endpoint);
         endpoints.clone().filter(|it| !it.has_groups()).for_each(|it| it.close(shard));
-        let lanes = endpoints.flat_map(|endpoint| endpoint.lanes());
-        let sent: Vec<_> = lanes.map(|incoming| Sent::on(&*incoming.lane)).collect();
+        let sent: Vec<_> = endpoints.flat_map(|endpoint| endpoint.sent()).collect();
         let is_done = || sent.iter().all(Sent::is_assigned);
         shard.pass_until(is_done);
         // A follower does not wait for a forwarder that is behind.
@@ -75,7 +74,7 @@ impl Address<()> {
         }
 
         // A join without members only assigns the numbers, and the gate opens behind it.
-        shard.submit_change(Change::AddMembers { join: Join { memberships: Vec::new(), sent } });
+        shard.submit_change(Change::AddMembers { join: Join { member: None, sent } });
         shard.submit_mark(&Mark::new(Some(Box::new(|_| then())), MarkKind::Gate(Vec::new())));
     }
 }

@@ -13,10 +13,11 @@
 use std::mem::needs_drop;
 
 use super::progress::Dependencies;
-use super::{Endpoint, IncomingLane, Receiver};
+use super::{Endpoint, Incoming, Receiver};
 use crate::engine::board::AnyReceiver;
 use crate::engine::board::Change;
 use crate::engine::driver::Shard;
+use crate::engine::lane::Released;
 use crate::engine::lane::{AnyLane, Lane, drain};
 use crate::engine::trace::{self, Participant};
 use crate::sync::{Arc, drop_catching, resume_panic};
@@ -92,34 +93,30 @@ fn leave(
 
     // A close waits from here until the messages are counted. So no user code runs in between.
     let (incoming, held) = endpoint.leave(is_finished);
-    let depth = |incoming: &IncomingLane| incoming.counts().depth();
-    let of_groups = incoming.iter().filter(|incoming| incoming.cursor.is_some());
-    let mut discarded = held + of_groups.map(depth).sum::<u64>();
+    let cursors = || incoming.iter().filter_map(Incoming::cursor);
+    let mut discarded =
+        held + cursors().map(|it| it.counts(&|| shard.is_pass_due()).depth()).sum::<u64>();
     if discarded > 0 && endpoint.is_internal() {
         discarded = 0;
     }
-    for IncomingLane { lane, cursor } in &incoming {
-        match cursor {
-            // Other members may still read these messages: the broadcaster drops them.
-            Some(cursor) => cursor.finish(),
-            None => lane.state().set_receiver_gone(),
-        }
-    }
-    let own_lanes = || incoming.iter().filter(|incoming| incoming.cursor.is_none());
+    // Other members may still read the broadcasts: their writers drop them.
+    let mut released: Vec<_> =
+        cursors().map(|cursor| cursor.finish()).filter(|it| !it.is_empty()).collect();
+    let own_lanes = || incoming.iter().filter_map(Incoming::lane);
+    own_lanes().for_each(|lane| lane.state().set_receiver_gone());
     if own_lanes().next().is_some() {
         // Pairs with the light barrier of every sender: the sender sees RECEIVER_GONE, or the drain sees its message.
         heavy!("receiver.leave.heavy");
     }
 
-    let unread: u64 = own_lanes().map(|incoming| take_unread(incoming.lane.clone())).sum();
+    let unread: u64 = own_lanes().map(|lane| take_unread(lane.clone())).sum();
     shard.add_discarded(discarded + if are_discarded { unread } else { 0 });
     endpoint.set_discards_counted();
 
-    for IncomingLane { lane, .. } in &incoming {
-        // The sender may be blocked by a full lane. Before any destructor runs, which might wait for the sender. The
-        // parker's cell orders this: a broadcaster that registers there later sees the finished cursor.
-        lane.state().parker().wake();
-    }
+    endpoint.leave_groups();
+    // A sender may be blocked by a full lane. Before any destructor runs, which might wait for the sender.
+    own_lanes().for_each(|lane| lane.state().parker().wake());
+    released.iter_mut().for_each(Released::wake);
     if let Some(dependencies) = dependencies {
         dependencies.leave(handed_out, has_closed && discarded + unread == 0);
     }
@@ -128,9 +125,9 @@ fn leave(
 
     drop(endpoint.take_notices());
     endpoint.inbox.clear_overflow();
-    endpoint.leave_groups();
     shard.note_end();
     trace::left(Participant::Receiver(&endpoint.label));
+    released.into_iter().for_each(Released::drop_or_panic);
 }
 
 impl<T: Send + 'static> Drop for Receiver<T> {

@@ -406,7 +406,7 @@ impl<T: Send + 'static> Reader for EventReader<T> {
 
     fn needs_pass(&self) -> bool {
         let is_held_back = self.is_behind() && (self.runs.has_more() || self.runs.has_pending());
-        !is_held_back && self.runs.endpoint.needs_pass()
+        !is_held_back && self.runs.endpoint.needs_pass(&self.shard)
     }
 
     fn is_behind(&self) -> bool {

@@ -170,15 +170,35 @@ impl<T: Send + 'static> Receiver<T> {
     #[inline(never)]
     fn poll_other_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
         let Self { waiter, events, .. } = self;
-        if !events.runs.is_one_by_one() || waiter.budget.is_spent() {
+        if waiter.budget.is_spent() {
             return self.poll_any(cx);
         }
+        if !events.runs.is_one_by_one() {
+            return if events.waits_for_broadcasts() {
+                self.poll_broadcast(cx)
+            } else {
+                self.poll_any(cx)
+            };
+        }
         match events.glance() {
-            Glance::InRun => self.poll_any(cx),
+            Glance::InRun | Glance::Inbox => self.poll_any(cx),
             Glance::OtherLane => self.poll_other_single(cx),
             Glance::CurrentLane => self.poll_single(cx),
             Glance::Nowhere => self.poll_empty(cx),
         }
+    }
+
+    #[inline(never)]
+    fn poll_broadcast(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
+        let Self { waiter, events, .. } = self;
+        if events.runs.begin_next_broadcast() || events.runs.find_run() {
+            if let Some(message) = events.take_from_run() {
+                return waiter.finish_poll(message);
+            }
+        } else if events.park_for_broadcast(waiter, cx) {
+            return waiter.budget.record(Poll::Pending);
+        }
+        self.poll_any(cx)
     }
 
     #[inline(never)]

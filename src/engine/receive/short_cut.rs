@@ -1,7 +1,8 @@
 //! The short cut of the plain calls: `recv`, `try_recv` and `recv_async` of a receiver without dependencies.
 //!
-//! It stands in front of the [look](super::reader::Look), and knows the two most frequent cases. A single message of a
-//! sender needs no run: the receiver claims its number, and takes it. And a few loads can tell that there is nothing.
+//! It stands in front of the [look](super::reader::Look), and knows the most frequent cases. A single message of a
+//! sender needs no run: the receiver claims its number, and takes it. A single broadcast is the next entry of the
+//! inbox. And a few loads can tell that there is nothing.
 //!
 //! Three cache lines move to the receiver: first the tail, then the message and the clock's line at the same time.
 
@@ -21,6 +22,8 @@ pub(super) enum Glance {
     OtherLane,
     /// The current lane has it, and it needs its number.
     CurrentLane,
+    /// The last run was one of a group. Its next one comes by the inbox.
+    Inbox,
     /// Most likely there is none.
     Nowhere,
 }
@@ -35,6 +38,8 @@ impl<T: Send + 'static> EventReader<T> {
             Glance::OtherLane
         } else if self.runs.is_current_due() {
             Glance::CurrentLane
+        } else if self.runs.is_in_group() {
+            Glance::Inbox
         } else {
             Glance::Nowhere
         }
@@ -45,6 +50,16 @@ impl<T: Send + 'static> EventReader<T> {
     pub(super) fn take_single(&mut self) -> Option<(Seq, T)> {
         let Self { runs, dependencies: None, .. } = self else { return None };
         runs.take_from_current_lane().inspect(|message| self.last_seq = message.0)
+    }
+
+    /// Takes the next message if it is a single broadcast of the current group. None if the call needs the look.
+    #[inline(always)]
+    pub(super) fn take_broadcast(&mut self) -> Option<(Seq, T)> {
+        if self.dependencies.is_none() && self.runs.begin_next_broadcast() {
+            self.take_from_run()
+        } else {
+            None
+        }
     }
 
     /// Takes the next message if it is a single one of another lane. None if the call needs the look.
@@ -63,8 +78,8 @@ impl<T: Send + 'static> EventReader<T> {
         self.runs.runs_steps()
             && self.dependencies.is_none()
             && self.runs.is_plainly_quiet()
-            && !self.runs.inbox().is_closed()
             && self.shard.is_settled()
+            && !self.runs.inbox().is_closed()
             && !self.runs.has_pending()
     }
 
@@ -89,7 +104,7 @@ impl<T: Send + 'static> EventReader<T> {
     /// be something to find, or the wait needs the runner.
     #[inline(always)]
     pub(super) fn park_for_single(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> bool {
-        let Waiter { parker, task_wait, .. } = waiter;
+        let Waiter { task_wait, .. } = waiter;
         if !(self.waits_for_single_messages() && self.runs.are_all_flags_set()) {
             return false;
         }
@@ -98,6 +113,28 @@ impl<T: Send + 'static> EventReader<T> {
         {
             return true;
         }
+        self.park(waiter, cx)
+    }
+
+    /// Whether the receiver is a member that waits for broadcasts which their writers number.
+    #[inline(always)]
+    pub(super) fn waits_for_broadcasts(&self) -> bool {
+        self.runs.is_between_broadcasts()
+            && !self.runs.is_gathering()
+            && self.runs.runs_steps()
+            && self.dependencies.is_none()
+    }
+
+    /// Has the task of such a member park. False if there may be something to find, or the wait needs the runner.
+    #[inline(always)]
+    pub(super) fn park_for_broadcast(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> bool {
+        !self.may_have_any()
+            && self.runs.are_all_flags_set()
+            && (waiter.task_wait.is_still_parked(cx) || self.park(waiter, cx))
+    }
+
+    #[inline(always)]
+    fn park(&mut self, Waiter { parker, task_wait, .. }: &mut Waiter, cx: &Context<'_>) -> bool {
         if !(Mechanism::DirectWake.is_on() && self.runs.rely_on_flags()) {
             return false;
         }

@@ -17,7 +17,7 @@ use crate::engine::error::{
     SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
 use crate::engine::event::Source;
-use crate::engine::lane::{Lane, LaneState, Producer};
+use crate::engine::lane::{Lane, LaneState};
 use crate::engine::receive::Address;
 use crate::engine::trace::{self, Participant};
 use crate::sync::Arc;
@@ -52,8 +52,10 @@ use crate::sync::Arc;
 ///
 /// # Memory
 ///
-/// The broadcaster drops the messages that all members have read when it needs free slots, and not before. So the lane
-/// can keep as many old messages as it holds. [`reclaim`](Self::reclaim) drops them earlier.
+/// The broadcaster drops a message within 64 further sends after its last member has read it, or within half as many
+/// sends as the group has members if that is more. Without a member, the next send drops it, if it has its number by
+/// then. With [`prefault`](crate::Options::prefault) or [`spin`](crate::Options::spin), a message stays until its slot
+/// is needed. [`reclaim`](Self::reclaim) drops such messages at once.
 ///
 /// # Closing
 ///
@@ -107,13 +109,8 @@ impl<T: Send + 'static> Group<T> {
     {
         let lane = Lane::broadcast(self.capacity(), Arc::default(), None);
         let state = lane.state().clone();
-        self.state.add_lane(lane.clone(), NewWriter::Lane { lane: state, after: predecessor });
-        let closing = self.shard().global.closing.clone();
-        let mut producer = Producer::new(lane, closing).prefaulted_if(self.state.spec.prefaults);
-        if self.shard().is_closing() || self.state.is_closed() {
-            // The closing engine, or the group's owner, may have missed the lane on the group's list.
-            producer.close();
-        }
+        let producer =
+            self.state.add_lane(lane, NewWriter::Lane { lane: state, after: predecessor });
         trace::joined(Participant::Broadcaster(self.name()));
         Broadcaster { writer: Writer::new(self.shard().clone(), producer), group: self.clone() }
     }
@@ -389,7 +386,7 @@ impl<T: Send + 'static> Broadcaster<T> {
 
     /// Drops the messages that all members have read.
     ///
-    /// Otherwise the broadcaster drops them when it needs free slots. A message without a sequence number stays, also
+    /// Otherwise [further sends](Self#memory) drop them. A message without a sequence number stays, also
     /// in a group without members: call [`stamped`](Self::stamped) first.
     ///
     /// # Panics
@@ -442,12 +439,9 @@ impl<T: Clone + Send + Sync + 'static> Clone for Broadcaster<T> {
 
 impl<T: Send + 'static> Drop for Broadcaster<T> {
     fn drop(&mut self) {
-        // Before the end is published, so that the dispatcher knows a member that joins before it sees the end.
-        let producer = &self.writer.producer;
-        self.group.state.remove_lane(producer.lane().state(), producer.tail() > 0);
-        self.writer.producer.end();
+        self.group.state.end_lane(&mut self.writer.producer);
         self.writer.announce_end();
-        self.group.state.release_lost_lanes();
+        drop(self.group.state.backlog.take_garbage());
         trace::left(Participant::Broadcaster(self.group.name()));
     }
 }

@@ -3,11 +3,14 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use super::members::{Ending, GroupState, MemberOptions, Selectable};
+use super::members::{Ending, GroupState, MemberOptions};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
 use crate::engine::receive::{Address, AnyGroup, Receiver, ReceiverSpec};
 use crate::sync::Arc;
+
+/// To read so many lanes costs about as much as a pass.
+const LANES_PER_PASS: usize = 64;
 
 /// A set of receivers of one type, the *members*.
 ///
@@ -73,8 +76,8 @@ impl<T: Send + 'static> Group<T> {
     /// Creates a member that loses its oldest broadcasts when it falls behind, instead of applying backpressure.
     ///
     /// When a broadcaster needs a slot that only skipping members hold, the member keeps at least the newest half of
-    /// that lane. That also holds for a lane that it has left. Of all lanes that have ended, or that it has left, it
-    /// keeps at most one lane's capacity: the newest messages. That limit ends when it
+    /// that lane. That also holds for a lane that it has left. Of a group's lanes that have ended, it keeps one
+    /// lane's capacity: the newest messages. It keeps as many of all groups that it has left. These limits end when it
     /// [closes](Receiver::close). It loses no other message.
     ///
     /// It goes on in order. [`recv_event`](Receiver::recv_event) returns each gap at its place, as a notice with a
@@ -169,7 +172,12 @@ impl<T: Send + 'static> Group<T> {
         if !self.state.shard.is_of_same_engine(&receiver.shard) {
             return Err(AddressError::Foreign);
         }
-        let _united = self.state.shard.unite(&receiver.shard);
+        // Beside a pass that is due, the join would read each lane.
+        let _united = self
+            .state
+            .shard
+            .unite(&receiver.shard)
+            .filter(|_| self.broadcasters() <= LANES_PER_PASS);
         self.state.join(&receiver.endpoint)
     }
 
@@ -206,7 +214,7 @@ impl<T: Send + 'static> Group<T> {
 
     /// Returns how many members there are.
     pub fn len(&self) -> usize {
-        self.state.count(|member| member.selectable != Selectable::Never)
+        self.state.len()
     }
 
     /// Returns whether there is no member.
@@ -233,11 +241,7 @@ impl<T: Send + 'static> Group<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn broadcasters(&self) -> usize {
-        let lanes = self.state.lanes();
-        lanes
-            .iter()
-            .filter(|lane| lane.target_log().is_none() && !lane.state().is_revoked())
-            .count()
+        self.state.backlog.broadcasters()
     }
 
     /// Returns the name that the group was given.

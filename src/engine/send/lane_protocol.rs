@@ -234,7 +234,7 @@ impl<T> Backpressure for FreeSlots<'_, T> {
     }
 
     fn slowest_member(&self) -> Option<Label> {
-        self.0.slowest()?.0.receiver_label.get()
+        Some(self.0.slowest()?.0.receiver_label.clone())
     }
 
     fn needs_pass(&self) -> bool {

@@ -11,7 +11,7 @@ use crate::engine::board::{Change, Origin, Sent};
 use crate::engine::clock::Seq;
 use crate::engine::event::{Marker, Source, Ticket};
 use crate::engine::lane::AnyLane;
-use crate::engine::receive::{Address, IncomingLane, Receiver};
+use crate::engine::receive::{Address, Receiver};
 use crate::sync::Arc;
 
 impl<T: Send + 'static> Group<T> {
@@ -31,7 +31,8 @@ impl<T: Send + 'static> Group<T> {
 
     /// Runs passes until the broadcasts that were sent before the call have their sequence numbers.
     pub(crate) fn assign_sent(&self) {
-        let sent: Vec<_> = self.state.lanes().iter().map(|lane| Sent::on(&**lane)).collect();
+        let sent: Vec<_> =
+            self.state.backlog.unassigned(&|| true).into_iter().map(Sent::on).collect();
         self.shard().pass_until(|| sent.iter().all(Sent::is_assigned));
     }
 
@@ -90,7 +91,7 @@ impl<T: Send + 'static> Group<T> {
     fn end_membership(&self, member: &Address<T>, at_once: bool) {
         self.state.end_membership(&member.endpoint, at_once);
         // An outbox that opens its lane after this look finds that the members have changed.
-        for IncomingLane { lane, .. } in member.endpoint.lanes() {
+        for lane in member.endpoint.lanes() {
             if self.state.is_member_lane(&*lane) {
                 self.retire(&*lane);
             }
@@ -109,7 +110,7 @@ impl<T: Send + 'static> Group<T> {
     pub(crate) fn close(&self) -> Ticket {
         // First the flag, then the list: a new broadcaster is in the list, or finds the flag.
         self.state.owner.get().inspect(|owner| owner.close());
-        let mut lanes = self.state.lanes();
+        let mut lanes = self.state.backlog.lanes();
         // A fence would end the other targets of an outbox, too.
         lanes.retain(|lane| !self.retire(&**lane));
         let origins = lanes.iter().map(|lane| Origin::Lane(lane.state().clone()));
@@ -119,12 +120,12 @@ impl<T: Send + 'static> Group<T> {
 
     /// How many broadcasts have found no member, of those that have their sequence numbers.
     pub(crate) fn unheard(&self) -> u64 {
-        self.state.owner.get().map_or(0, |owner| owner.tally.unheard())
+        self.state.backlog.unheard()
     }
 
     /// The sequence number of the last broadcast, or 0.
     pub(crate) fn last_broadcast(&self) -> Seq {
-        Seq::new(self.state.owner.get().map_or(0, |owner| owner.tally.last_seq()))
+        Seq::new(self.state.backlog.last_seq())
     }
 }
 

@@ -21,7 +21,9 @@ use crate::engine::error::{
     Reason, SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
 use crate::engine::event::Source;
-use crate::engine::lane::{IS_NEW, LaneState, NEEDS_RING, Producer, SUSPENDED, WAKE_FLAGS};
+use crate::engine::lane::{
+    IS_NEW, LaneState, NEEDS_PASS, NEEDS_RING, Producer, SUSPENDED, WAKE_FLAGS,
+};
 use crate::engine::wait::{Deadline, Parker};
 use crate::sync::{Arc, Budget};
 
@@ -259,6 +261,9 @@ impl<T: Send + 'static> Writer<T> {
             // A ring waits until the slot is written, and the slots of a seldom used lane are in no cache.
             self.producer.prefetch();
             state.wake_receiver();
+            return Ok(());
+        }
+        if flags == NEEDS_PASS && state.is_of_group() && self.shard.step_as_writer(state, state) {
             return Ok(());
         }
         let flags = state.complete_flags(flags);

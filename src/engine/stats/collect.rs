@@ -24,7 +24,9 @@ impl Stats {
 
     fn collect(shard: &Shard, asks_shards: bool) -> Self {
         let logs = shard.engine.outboxes.all();
-        let outbox_index = |log: &TargetLog| logs.iter().position(|it| std::ptr::eq(&**it, log));
+        let indexes: HashMap<_, _> =
+            logs.iter().enumerate().map(|(index, log)| (log.id, index)).collect();
+        let outbox_index = |log: &TargetLog| indexes.get(&log.id).copied();
         let all = shard.engine.receivers.all();
         let reports = all.iter().filter_map(|it| it.report(asks_shards, &outbox_index));
         let mut receivers: Vec<_> = reports.collect();

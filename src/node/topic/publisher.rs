@@ -40,6 +40,16 @@ impl<T: Message> Publisher<T> {
         Self { broadcaster: topic.group.cast().broadcaster(), topic }
     }
 
+    /// Drops the messages that all subscribers of this node have read, and that the node has taken for other nodes,
+    /// without waiting for [further sends](Broadcaster#memory).
+    ///
+    /// # Panics
+    ///
+    /// If the destructor of a message panics.
+    pub fn reclaim(&mut self) {
+        self.broadcaster.reclaim();
+    }
+
     /// Sends a value to all subscribers; waits until there is one, and while the lane is full.
     ///
     /// # Blocking

@@ -35,7 +35,7 @@ pub(crate) trait Backpressure {
 
 impl dyn Backpressure + '_ {
     pub(super) fn count_stall(&self) {
-        self.for_each_full(&mut |lane| _ = lane.stalls.add(1));
+        self.for_each_full(&mut LaneState::count_stall);
     }
 
     /// Finds the receiver that the sender waits for. None if any of several can end the wait.

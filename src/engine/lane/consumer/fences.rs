@@ -37,10 +37,13 @@ impl SenderFences {
     }
 
     /// The receiver is about to park. Asks for fences if they would have lasted from its last park to this one. True if
-    /// a heavy barrier has to follow, also if another subscriber has asked before.
+    /// a heavy barrier has to follow.
     pub(crate) fn request_if_frequent(&mut self, lane: &LaneState, granted: u64) -> bool {
         let (were_on, is_frequent) = (self.are_on(), self.note_park(granted));
-        if were_on || is_frequent && lane.request_fences() {
+        if is_frequent && !were_on {
+            lane.request_fences();
+        }
+        if is_frequent || were_on {
             self.until = granted + FENCED_MESSAGES;
         }
         !were_on

@@ -1,4 +1,4 @@
-//! The read end of a lane. It belongs to the lane's one receiver, or to one subscriber of a broadcaster's lane.
+//! The read end of a lane. It belongs to the lane's one receiver. A member has one for all lanes of its group.
 //!
 //! The receiver [grants](Consumer::grant) the messages of a run to the consumer, which then reads them:
 //!
@@ -8,8 +8,8 @@
 //!   ── free ───┤ read, not freed │ to be read        ├── not named by a run yet ──
 //! ```
 //!
-//! A single receiver moves each message out of its slot. A subscriber clones it, and marks its cursor as reading
-//! meanwhile ([`subscriber`](super::subscriber)). Either can borrow the message in its slot instead.
+//! A single receiver moves each message out of its slot. A member clones it, and marks its cursor as reading
+//! meanwhile ([`member`]). Either can borrow the message in its slot instead.
 //!
 //! [`fences`] says for how long the sender rings, or passes fences, for this receiver. [`recall`] lets the sender
 //! withdraw messages. [`prefetch`] fetches slots before they are read, and [`release`] frees them afterwards.
@@ -18,6 +18,7 @@
 //! read twice if that code panics.
 
 mod fences;
+mod member;
 mod prefetch;
 mod recall;
 mod release;
@@ -27,36 +28,41 @@ pub(crate) use fences::SenderFences;
 use std::marker::PhantomData;
 use std::ops::Deref;
 
+use super::backlog::Cursor;
 use super::inbox::Losses;
 use super::ring::{Lane, LaneRef, Slot, borrow_slot, read_slot};
 use super::state::LaneState;
-use super::subscriber::SubscriberCursor;
 use crate::engine::clock::Seq;
 use crate::sync::{Arc, Local};
 
 /// The read end of a lane.
 pub(crate) struct Consumer<T> {
+    /// For a member: the blank lane of its group, with the slots of the current run.
     lane: LaneRef<T>,
     /// The next position to read.
     head: u64,
     /// Positions below were named by a run, and may be read.
     granted: u64,
-    /// Positions below may be moved out: `granted`, or 0 for a subscriber. That spares each message a test.
+    /// Positions below may be moved out: `granted` or the end of the ring; 0 for a member. So one test is enough.
     movable: u64,
     /// The published head may be behind `head`: a batch is under way, or a message is lent.
     owes_slots: bool,
-    /// In the lane of a broadcaster: this subscriber's cursor.
-    cursor: Option<Arc<SubscriberCursor>>,
-    /// Messages that were granted, and that the subscriber must not read since it was removed, or has to skip.
+    /// A member has [lanes to drop](Self::take_freed_lanes).
+    owes_lanes: bool,
+    /// For a member, whose positions are the indexes of its group.
+    cursor: Option<Arc<Cursor>>,
+    /// Messages that were granted, and that the member must not read since it was removed, or has to skip.
     missed: u64,
-    /// The head of a subscriber when it last checked for a parked broadcaster, or less.
-    freed: u64,
+    /// Which of the lane's rings the consumer is in, or 0 before the first.
+    ring: u8,
+    /// For a member: it knows the streams of its group up to this serial number.
+    pub(crate) known_streams: u64,
     pub(crate) fences: SenderFences,
 }
 
 impl<T> Consumer<T> {
     /// Makes the read end. The receiver makes at most one for a lane, or for a cursor of it.
-    pub(crate) fn new(lane: Arc<Lane<T>>, cursor: Option<Arc<SubscriberCursor>>) -> Self {
+    pub(crate) fn new(lane: Arc<Lane<T>>, cursor: Option<Arc<Cursor>>) -> Self {
         let head = cursor.as_ref().map_or(0, |cursor| cursor.start());
         let fences = SenderFences::new(&lane.state, head);
         let lane = LaneRef::new(lane);
@@ -66,9 +72,11 @@ impl<T> Consumer<T> {
             granted: head,
             movable: 0,
             owes_slots: false,
+            owes_lanes: false,
             cursor,
             missed: 0,
-            freed: 0,
+            ring: 0,
+            known_streams: 0,
             fences,
         }
     }
@@ -81,7 +89,7 @@ impl<T> Consumer<T> {
     /// Returns how many messages the lane can hold.
     #[inline]
     pub(crate) fn capacity(&self) -> u64 {
-        self.lane.slot_count()
+        self.lane.capacity as u64
     }
 
     /// Whether the lane has ended, or has a message that no run has named.
@@ -94,7 +102,7 @@ impl<T> Consumer<T> {
     /// Whether the lane has no news, and the receiver has freed the slot of each message that it has read.
     #[inline]
     pub(crate) fn is_quiet(&self) -> bool {
-        !self.has_news() && !self.owes_slots
+        !self.has_news() && !(self.owes_slots | self.owes_lanes)
     }
 
     /// Calls a method of [`fences`](Self::fences) that needs the lane and the receiver's position.
@@ -106,21 +114,36 @@ impl<T> Consumer<T> {
         change(&mut self.fences, self.lane.state(), self.granted)
     }
 
-    /// Allows `len` more messages to be read. The caller has read a run that names them (I2).
+    /// Allows `len` more messages of a lane with one receiver to be read. The caller has read a run that names them (I2).
     #[inline]
     pub(crate) fn grant(&mut self, len: u64) {
-        if len > 0 {
-            self.lane.find_slots();
-        }
         self.granted += len;
-        self.movable = if self.cursor.is_none() { self.granted } else { 0 };
-        debug_assert!(
-            self.cursor.is_some() || self.granted - self.head <= self.lane.capacity as u64,
-            "a run beyond what the lane can hold"
-        );
+        self.movable = self.granted;
+        if self.state().receiver.rings.get() != u64::from(self.ring) {
+            self.enter_ring();
+        }
+        debug_assert!(self.left() <= self.capacity(), "a run beyond what the lane can hold");
     }
 
-    /// Grants one message of a lane without subscribers, and [pops](Self::pop) it.
+    /// Finds the ring of the next granted message, if there is one.
+    #[cold]
+    #[inline(never)]
+    fn enter_ring(&mut self) {
+        if self.has_more() {
+            let ring = self.lane.enter_ring(self.head);
+            (self.ring, self.movable) = (ring.nth as u8, self.granted.min(ring.end));
+        }
+    }
+
+    /// A run can go on in the next ring. Not for a member.
+    #[inline(always)]
+    fn leave_ended_ring(&mut self) {
+        if self.head >= self.movable && self.has_more() {
+            self.enter_ring();
+        }
+    }
+
+    /// Grants one message of a lane without members, and [pops](Self::pop) it.
     #[inline(always)]
     pub(crate) fn grant_and_pop(&mut self, seq: Seq) -> Option<(Seq, T)> {
         self.grant(1);
@@ -145,26 +168,44 @@ impl<T> Consumer<T> {
     }
 
     /// Moves the next granted message out, or clones it, and frees its slot. Calls `next_seq` once the message counts
-    /// as read. None also if the subscriber was removed. If `clone` panics, the number goes to `lost`.
+    /// as read. None also if the member was removed. If `clone` panics, the number goes to `lost`.
     #[inline(always)]
     pub(crate) fn pop(
         &mut self,
         next_seq: impl FnOnce() -> Seq,
         lost: &mut Losses,
     ) -> Option<(Seq, T)> {
-        let Some(cursor) = self.cursor.as_deref().filter(|_| self.has_more()) else {
-            return self.pop_moved(next_seq);
-        };
+        if self.head >= self.movable {
+            if !self.has_more() {
+                return None;
+            }
+            if self.cursor.is_some() {
+                return self.pop_cloned(next_seq, lost);
+            }
+            self.enter_ring();
+        }
+        self.pop_moved(next_seq)
+    }
+
+    #[inline(always)]
+    fn pop_cloned(
+        &mut self,
+        next_seq: impl FnOnce() -> Seq,
+        lost: &mut Losses,
+    ) -> Option<(Seq, T)> {
+        let cursor = self.cursor.as_deref()?;
         if !cursor.begin_read(self.head) {
             self.skip_granted();
             return None;
         }
         let message = self.lane.clone_at(cursor, &mut self.head, next_seq(), lost);
-        self.wake_broadcaster();
+        if member::notify(self.lane.state(), cursor, self.head) {
+            self.owes_lanes = true;
+        }
         Some(message)
     }
 
-    /// [Pops](Self::pop) a message, unless it has to be cloned.
+    /// [Pops](Self::pop) a message, unless it has to be cloned, or begins a ring.
     #[inline(always)]
     pub(crate) fn pop_moved(&mut self, next_seq: impl FnOnce() -> Seq) -> Option<(Seq, T)> {
         self.pop_moved_and(next_seq, LaneState::wake_sender)
@@ -198,7 +239,11 @@ impl<T> Consumer<T> {
         if self.head == self.granted {
             return false;
         }
-        let may_read = self.cursor.as_ref().is_none_or(|cursor| cursor.begin_read(self.head));
+        let Some(cursor) = &self.cursor else {
+            self.leave_ended_ring();
+            return true;
+        };
+        let may_read = cursor.begin_read(self.head);
         if !may_read {
             self.skip_granted();
         }
@@ -218,49 +263,18 @@ impl<T> Consumer<T> {
         MessageRef { consumer: self, message: PhantomData }
     }
 
-    /// Skips the granted messages that are left, since the subscriber was removed or has to skip. The head stays,
-    /// because it says how many messages were read.
-    #[cold]
-    fn skip_granted(&mut self) {
-        self.missed += self.granted - self.head;
-        self.granted = self.head;
-        // The cursor says READING, and the sender waits for that to end.
-        self.owes_slots = true;
-        self.release_slots();
-    }
-
-    /// Returns how many messages were skipped since the last call.
-    pub(crate) fn take_missed(&mut self) -> u64 {
-        std::mem::take(&mut self.missed)
-    }
-
-    /// Whether this is a skipping subscriber.
-    pub(crate) fn skips(&self) -> bool {
-        self.cursor.as_ref().is_some_and(|cursor| cursor.skips())
-    }
-
-    /// Returns the position below which a skipping subscriber has lost the messages, as a distance from its head. None
-    /// for any other receiver, and for one that was removed.
-    pub(crate) fn lost_ahead(&self) -> Option<u64> {
-        let cursor =
-            self.cursor.as_ref().filter(|cursor| cursor.skips() && !cursor.is_removed())?;
-        Some(cursor.lost_to().saturating_sub(self.head))
-    }
-
-    /// Has a skipping subscriber pass over messages that a run has named, and that were not granted.
-    pub(crate) fn pass_over(&mut self, count: u64) {
-        self.cursor.as_ref().expect("only a subscriber skips").add_skipped(count);
-        (self.head, self.granted) = (self.head + count, self.head + count);
-        self.owes_slots = true;
-        self.release_slots();
-    }
-
     /// Begins a part of a batch: at most `max` granted messages, and a quarter of the lane. Returns how many. The
     /// caller [frees their slots](Self::release_slots) afterwards, also after a panic.
     #[inline(always)]
     fn begin_chunk(&mut self, max: u64) -> u64 {
         self.owes_slots = true;
-        let len = max.min(self.granted - self.head).min((self.lane.capacity as u64).div_ceil(4));
+        let end = if self.cursor.is_some() {
+            self.granted
+        } else {
+            self.leave_ended_ring();
+            self.movable
+        };
+        let len = max.min(end - self.head).min((self.lane.capacity as u64).div_ceil(4));
         self.prefetch_after_chunk(len);
         len
     }
@@ -294,11 +308,11 @@ impl<T> Consumer<T> {
                 self.skip_granted();
                 return count;
             }
-            // The cursor is not marked as reading while `f` runs: a subscriber that is stuck there can be removed.
+            // The cursor is not marked as reading while `f` runs: a member that is stuck there can be removed.
             let (seq, value) = lane.clone_at(cursor, &mut head.value, next_seq(), lost);
             if skips {
                 // Its broadcaster may wait for the clone, but not for `f`.
-                lane.state().wake_sender();
+                self.owes_lanes |= member::notify(lane.state(), cursor, head.value);
             }
             f(seq, value);
         }
@@ -307,7 +321,7 @@ impl<T> Consumer<T> {
 
     /// Lends a [chunk](Self::begin_chunk) of messages to `f`, one after the other. Returns how many.
     ///
-    /// With `stops_early`, a subscriber that is removed meanwhile is not lent the rest of the chunk.
+    /// With `stops_early`, a member that is removed meanwhile is not lent the rest of the chunk.
     #[inline(always)]
     pub(crate) fn lend_chunk(
         &mut self,
@@ -318,11 +332,11 @@ impl<T> Consumer<T> {
         if self.cursor.is_none() {
             return self.lend_and_drop_chunk(max, f);
         }
-        // A skipping subscriber keeps only the message that it is reading.
+        // A skipping member keeps only the message that it is reading.
         let max = if self.skips() { max.min(1) } else { max };
         let len = if self.begin_lending() { self.begin_chunk(max) } else { return 0 };
         let (slots, mut head) = (self.lane.span(self.head, len), Local::of(&mut self.head));
-        let cursor = self.cursor.as_deref().expect("the lane has subscribers");
+        let cursor = self.cursor.as_deref().expect("the lane has members");
         for (count, slot) in (1..).zip(slots) {
             // Before `f`, which may panic: the message is not lent again.
             head.value += 1;
@@ -351,26 +365,11 @@ impl<T> Consumer<T> {
     }
 }
 
-impl<T> Drop for Consumer<T> {
-    /// The sender goes on with its other subscribers.
-    fn drop(&mut self) {
-        if self.cursor.is_some() {
-            self.with_fences(SenderFences::end);
-        }
-    }
-}
-
 impl<T> LaneRef<T> {
-    /// Clones the message at a subscriber's head, which is marked as READING, and publishes the next head.
+    /// Clones the message at a member's head, which is marked as READING, and publishes the next head.
     #[inline(always)]
-    fn clone_at(
-        &self,
-        cursor: &SubscriberCursor,
-        head: &mut u64,
-        seq: Seq,
-        lost: &mut Losses,
-    ) -> (Seq, T) {
-        let clone = self.clone.expect("a cursor is of a lane with subscribers");
+    fn clone_at(&self, cursor: &Cursor, head: &mut u64, seq: Seq, lost: &mut Losses) -> (Seq, T) {
+        let clone = self.clone.expect("a cursor is of a lane with members");
         // SAFETY: a run has named the message (I2). The cursor says READING at its position, so the producer does not
         // drop it (I4) until the head is published, which is after the last use of the reference.
         let value = unsafe { borrow_slot(self.slot(*head)) };
@@ -386,7 +385,7 @@ impl<T> LaneRef<T> {
 
 /// Ends the reading of a message if its `clone` panics.
 struct ReadGuard<'a> {
-    cursor: &'a SubscriberCursor,
+    cursor: &'a Cursor,
     lane: &'a LaneState,
     head: u64,
     seq: Seq,
@@ -398,7 +397,8 @@ impl Drop for ReadGuard<'_> {
     fn drop(&mut self) {
         self.lost.add(self.seq.get()..=self.seq.get());
         self.cursor.advance(self.head);
-        self.lane.wake_sender();
+        // The next member or writer that ends drops a lane that is freed here.
+        _ = member::notify(self.lane, self.cursor, self.head);
     }
 }
 
@@ -416,7 +416,7 @@ impl<T> Drop for DropGuard<'_, T> {
 /// Borrows a message in its slot. Dropping this frees the slot.
 ///
 /// If it is forgotten (`mem::forget`), the next message that is received frees the slot. Then the message is never
-/// dropped, unless it has other subscribers.
+/// dropped, unless it has other members.
 pub(crate) struct MessageRef<'a, T> {
     /// The message is the one before the consumer's head.
     consumer: &'a mut Consumer<T>,
@@ -427,13 +427,12 @@ pub(crate) struct MessageRef<'a, T> {
 impl<T> MessageRef<'_, T> {
     /// Returns the hash of the message's key, if the sender has set one.
     pub(crate) fn key(&self) -> Option<u64> {
-        self.consumer.lane.state().keys.get()?.get(self.consumer.head - 1)
+        self.consumer.last_key().flatten()
     }
 
     /// Returns how many of the next messages surely have no key: the rest of the run, if the lane has had none.
     pub(crate) fn followers_without_key(&self) -> usize {
-        let Consumer { lane, head, granted, .. } = &*self.consumer;
-        if lane.state().keys.get().is_none() { (granted - head) as usize } else { 0 }
+        if self.consumer.last_key().is_none() { self.consumer.left() as usize } else { 0 }
     }
 }
 
@@ -444,7 +443,7 @@ impl<T> Deref for MessageRef<'_, T> {
     fn deref(&self) -> &T {
         let Consumer { lane, head, .. } = &*self.consumer;
         // SAFETY: the message was published (I2), and belongs to the consumer until that publishes its head. The
-        // consumer is borrowed, and publishes its head when this is dropped. A subscriber's cursor says READING since
+        // consumer is borrowed, and publishes its head when this is dropped. A member's cursor says READING since
         // `begin_lending`.
         unsafe { borrow_slot(lane.slot(*head - 1)) }
     }

@@ -24,23 +24,27 @@
 //! While that queue is not empty, all later runs go there, too. The receiver first reads what is left in the ring,
 //! which is older. Then it takes a few runs of the queue at a time, and reads these before it looks at the ring again.
 //!
-//! [`run`] has an entry, [`overflow`] the queue, and [`taken`] the receiver's side of it. [`skipping`] and
-//! [`skippable_lanes`] bound the queue of a skipping member. [`notices`] has the queue of notices, [`sources`] the
-//! count of sources, [`unhandled`] the messages that are unfinished or lost, and [`stats`] what reports say.
+//! The run of a *broadcast* has the key of a membership, and the address of its slots in place of the mask. If the ring
+//! has no entry for it, the queue gets one of the [`bookmarks`] instead, and no further run of that group.
+//!
+//! [`run`] has an entry, [`overflow`] the queue, and [`taken`] the receiver's side of it. [`skipping`] bounds the queue
+//! of a skipping member. [`notices`] has the queue of notices, [`sources`] the count of sources, [`unhandled`] the
+//! messages that are unfinished or lost, and [`stats`] what reports say.
 
+mod bookmarks;
 mod notices;
 mod overflow;
 mod run;
-mod skippable_lanes;
 mod skipping;
 mod sources;
 mod stats;
 mod taken;
 mod unhandled;
 
+use std::sync::OnceLock;
+
 use once_cell::race::OnceBox;
 
-use super::subscriber::SubscriberCursor;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
 use crate::sync::{Arc, Count, LineAligned, Mutex, Ordering::Relaxed, prefetch};
@@ -48,7 +52,9 @@ use notices::NoticeQueue;
 pub(crate) use overflow::NewLane;
 use overflow::Overflow;
 pub(crate) use run::{Lost, Peeked, Queued, Run};
+pub(super) use skipping::FormerMember;
 pub use sources::SourceCount;
+pub(super) use taken::RecentPeak;
 pub(crate) use taken::TakenRuns;
 #[cfg(all(feature = "journal", unix))]
 pub(crate) use unhandled::LostRanges;
@@ -63,6 +69,7 @@ pub(crate) const LANES_MAX: usize = 1 << 28;
 const LAP: u64 = 1 << 63;
 const LAST: u64 = 1 << 62;
 const MASKED: u64 = 1 << 61;
+const BROADCAST: u64 = 1 << 60;
 const KEY_SHIFT: u32 = 32;
 const KEY_MASK: u64 = (LANES_MAX as u64 - 1) << KEY_SHIFT;
 const LEN_MASK: u64 = u32::MAX as u64;
@@ -80,6 +87,8 @@ const FORGOTTEN: u32 = u32::MAX - 1;
 pub(crate) struct Inbox {
     /// The last sequence number that was handed to the receiver.
     last_seq: AtomicU64,
+    /// See [`bookmarked_seq`](Self::bookmarked_seq). Written under the lock of the overflow queue.
+    bookmarked_seq: AtomicU64,
     /// Whether the receiver has ever had two lanes at once.
     has_had_two_lanes: AtomicBool,
     pub(crate) notices: NoticeQueue,
@@ -108,6 +117,8 @@ pub(crate) struct Inbox {
     parker: Arc<Parker>,
     overflow: Mutex<Overflow>,
     unhandled: OnceBox<Unhandled>,
+    /// Set when the receiver joins a group: counts the members of the engine that have closed.
+    closed_members: OnceLock<Arc<Count>>,
 }
 
 #[derive(Default)]
@@ -115,8 +126,8 @@ struct Entry {
     /// Everything but the sequence numbers.
     run: AtomicU64,
     first_seq: AtomicU64,
-    /// Written and read in masked runs only.
-    mask: AtomicU64,
+    /// Written and read only in masked runs, and in those of broadcasts.
+    detail: AtomicU64,
 }
 
 impl Entry {
@@ -128,7 +139,8 @@ impl Entry {
             len: (word & LEN_MASK) as u32,
             // Relaxed, both: written before that word, which the receiver has read with Acquire.
             first_seq: self.first_seq.load(Relaxed),
-            mask: if word & MASKED != 0 { self.mask.load(Relaxed) } else { 0 },
+            detail: if word & (MASKED | BROADCAST) != 0 { self.detail.load(Relaxed) } else { 0 },
+            is_broadcast: word & BROADCAST != 0,
             last: word & LAST != 0,
         }
     }
@@ -152,7 +164,7 @@ impl Inbox {
             overflow_len: AtomicUsize::new(0),
             overflow_first_seq: Count::default(),
             sources: SourceCount::default(),
-            overflow: Mutex::new(Overflow::new(skips)),
+            overflow: Mutex::new(Overflow::default()),
             unhandled: OnceBox::new(),
             skips,
             notices: NoticeQueue::default(),
@@ -164,6 +176,8 @@ impl Inbox {
             destination_id: AtomicU32::new(UNKNOWN),
             parker: Arc::new(Parker::default()),
             last_seq: AtomicU64::new(0),
+            bookmarked_seq: AtomicU64::new(0),
+            closed_members: OnceLock::new(),
             has_had_two_lanes: AtomicBool::new(false),
         }
     }
@@ -192,6 +206,7 @@ impl Inbox {
         // Release: pairs with `is_closed`: all entries and notices were written before.
         self.closed.store(true, ord!("inbox.close", Release));
         self.parker.ring_relay();
+        self.count_closed_member();
     }
 
     /// Whether nothing more will be handed out. The receiver reads this *before* the look that finds nothing.
@@ -263,6 +278,10 @@ impl Inbox {
 
     /// Returns the [last sequence number](Self::last_seq) that is not that of a notice.
     pub(crate) fn last_message_seq(&self) -> u64 {
+        self.last_entry_seq().max(self.bookmarked_seq())
+    }
+
+    fn last_entry_seq(&self) -> u64 {
         // Relaxed: acquired with the floor.
         self.last_seq.load(Relaxed)
     }
@@ -291,21 +310,29 @@ impl InboxWriter {
     /// Hands out a run.
     #[inline(always)]
     pub(crate) fn push(&mut self, run: Run) {
-        self.push_as(run, || Queued::Run(run));
+        if self.inbox.skips {
+            self.inbox.note_own_run(run);
+        }
+        if !self.try_push(run) {
+            std::hint::cold_path();
+            self.push_overflow(Queued::Run(run));
+            if let Some(last) = run.last_seq() {
+                self.inbox.set_last_seq(last);
+            }
+        }
     }
 
-    /// Hands out a run. `queued` stands for it if it has to go to the overflow queue.
+    /// Hands out a run if the ring has an entry for it.
     #[inline(always)]
-    fn push_as(&mut self, run: Run, queued: impl FnOnce() -> Queued) {
-        if self.has_free_entry() {
+    pub(super) fn try_push(&mut self, run: Run) -> bool {
+        let is_free = self.has_free_entry();
+        if is_free {
             self.write(run);
-        } else {
-            std::hint::cold_path();
-            self.push_overflow(queued());
+            if let Some(last) = run.last_seq() {
+                self.inbox.set_last_seq(last);
+            }
         }
-        if let Some(last) = run.last_seq() {
-            self.inbox.set_last_seq(last);
-        }
+        is_free
     }
 
     /// Whether the next run may go to the ring. Reads the receiver's head only if the ring seems full.
@@ -333,10 +360,10 @@ impl InboxWriter {
         if run.last {
             word |= LAST;
         }
-        if run.mask != 0 {
-            word |= MASKED;
+        if run.is_broadcast || run.detail != 0 {
+            word |= if run.is_broadcast { BROADCAST } else { MASKED };
             // Relaxed: see above.
-            entry.mask.store(run.mask, Relaxed);
+            entry.detail.store(run.detail, Relaxed);
         }
         // Release: pairs with `InboxReader::next`. Passes on the slots of the run, too.
         entry.run.store(word, ord!("inbox.entry.publish", Release));
@@ -344,30 +371,8 @@ impl InboxWriter {
     }
 
     #[inline(never)]
-    fn push_overflow(&self, queued: Queued) {
-        let Overflow { queue, skippable, .. } = &mut *self.inbox.lock_overflow();
-        if let Some(lanes) = skippable {
-            if let Queued::Skippable(run) = queued {
-                lanes.note_run(run);
-            }
-            lanes.compact_if_due(queue, &self.inbox.notices);
-        }
-        queue.push_back(queued);
-        if self.inbox.overflow_first_seq.get() == 0 {
-            self.inbox.overflow_first_seq.set(queued.first_seq().unwrap_or(0));
-        }
-        // Release: pairs with `InboxReader::has_overflow`: the look at the ring that follows finds what is older. (The
-        // lock passes on the slots of the run.)
-        self.inbox.overflow_len.store(queue.len(), ord!("inbox.overflow.publish", Release));
-    }
-
-    /// Returns the runs of the ring that the receiver has not read, and maybe some that it has.
-    fn unread_newest_first(&self) -> impl Iterator<Item = Run> {
-        // Relaxed, both: an old head adds runs that were read, and this end has written the entries.
-        (self.inbox.head.load(Relaxed)..self.tail).rev().map(|position| {
-            let entry = entry_at(&self.inbox.entries, position).0;
-            entry.read(entry.run.load(Relaxed))
-        })
+    pub(super) fn push_overflow(&self, queued: Queued) {
+        self.inbox.append(&mut self.inbox.lock_overflow(), queued);
     }
 }
 
@@ -421,7 +426,18 @@ impl InboxReader {
             return Peeked::Nothing;
         }
         let Run { key, first_seq: seq, .. } = entry.read(word & KEY_MASK);
-        if word & !KEY_MASK == 1 { Peeked::Single { key, seq } } else { Peeked::Other }
+        match (word & !KEY_MASK) ^ 1 {
+            0 => Peeked::Single { key, seq },
+            BROADCAST => Peeked::Broadcast { key, seq, address: entry.read(BROADCAST).detail },
+            _ => Peeked::Other,
+        }
+    }
+
+    /// Returns the next entry of the ring if it is a single broadcast with this key, and leaves it there.
+    #[inline(always)]
+    pub(crate) fn peek_broadcast(&self, key: u32) -> Option<Run> {
+        let ((entry, word), wanted) = (self.next_entry(), BROADCAST | 1);
+        (word == wanted | u64::from(key) << KEY_SHIFT).then(|| Run { key, ..entry.read(wanted) })
     }
 
     /// Whether there may be a notice, or a run in the overflow queue.

@@ -82,14 +82,13 @@ impl NoticeQueue {
         self.last_seq.load(Relaxed)
     }
 
-    /// Whether a notice has a number between two that the caller has seen.
-    pub(crate) fn has_between(&self, low: u64, high: u64) -> bool {
-        self.has_any() && {
-            let notices = &self.queue.lock().notices;
-            notices
-                .get(notices.partition_point(|(seq, _)| *seq < low))
-                .is_some_and(|it| it.0 < high)
-        }
+    /// Returns the number of the first notice after `seq`. It finds each one below a number that the caller has seen.
+    pub(crate) fn first_after(&self, seq: u64) -> Option<u64> {
+        let queue = self.has_any().then(|| self.queue.lock())?;
+        queue
+            .notices
+            .get(queue.notices.partition_point(|notice| notice.0 <= seq))
+            .map(|notice| notice.0)
     }
 
     /// Takes the first notice, if its number is at most `seq`. Returns its number and its key.

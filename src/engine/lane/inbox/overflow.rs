@@ -12,9 +12,9 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::sync::Weak;
 
-use super::run::{Lost, Queued};
-use super::skippable_lanes::SkippableLanes;
-use super::{Inbox, SubscriberCursor};
+use super::Inbox;
+use super::run::{Queued, Run};
+use super::skipping::Skipping;
 use crate::sync::{Arc, Guard, Ordering::Relaxed, lock_spinning};
 
 /// A lane with a bell that has had no run.
@@ -36,31 +36,35 @@ pub(super) struct Overflow {
     /// How many runs the receiver's lanes can have together.
     runs_max: usize,
     is_preallocated: bool,
-    /// None unless the receiver is a skipping member.
-    pub(super) skippable: Option<Box<SkippableLanes>>,
+    /// How many bookmarks the receiver has, also outside the queue.
+    pub(super) bookmarks: u32,
+    /// The last number for which an earlier one has stood.
+    pub(super) caught_up_seq: u64,
+    /// The keys of the memberships that have ended without an entry for the receiver, until a thread frees them.
+    pub(super) lost_keys: Vec<u32>,
+    /// Made when a skipping member first needs it.
+    pub(super) skipping: Option<Box<Skipping>>,
 }
 
 impl Overflow {
-    pub(super) fn new(skips: bool) -> Self {
-        Self { skippable: skips.then(Box::default), ..Self::default() }
-    }
-
     /// Returns how many entries the queue has to have memory for, also while it is empty.
     fn capacity_min(&self) -> usize {
-        // A skipping member has a gap between any two runs at worst.
-        let entries_per_run = if self.skippable.is_some() { 2 } else { 1 };
-        if self.is_preallocated { self.runs_max.saturating_mul(entries_per_run) } else { 0 }
+        if self.is_preallocated { self.runs_max } else { 0 }
     }
 
     /// Allocates that memory, and touches it.
-    fn reserve(&mut self) {
+    fn reserve(&mut self, skips: bool) {
         if self.is_preallocated {
             self.new_lanes.reserve(self.lane_count.saturating_sub(self.new_lanes.len()));
         }
         let (len, needed) = (self.queue.len(), self.capacity_min());
+        if skips && needed > 0 {
+            let own_seqs = &mut self.skipping().own_seqs;
+            own_seqs.reserve(needed.saturating_sub(own_seqs.len()));
+        }
         if self.queue.capacity() < needed {
             self.queue.reserve(needed - len);
-            self.queue.resize(self.queue.capacity(), Queued::Lost(Lost::default()));
+            self.queue.resize(self.queue.capacity(), Queued::Run(Run::default()));
             self.queue.truncate(len);
         }
     }
@@ -77,6 +81,17 @@ impl Inbox {
     pub(super) fn lock_overflow(&self) -> Guard<'_, Overflow> {
         // No thread may park there: a spinning one would have to wake it.
         if self.serves_spinning() { lock_spinning(&self.overflow) } else { self.overflow.lock() }
+    }
+
+    /// Adds an entry to the queue, whose lock the caller holds.
+    pub(super) fn append(&self, Overflow { queue, .. }: &mut Overflow, queued: Queued) {
+        queue.push_back(queued);
+        if self.overflow_first_seq.get() == 0 {
+            self.overflow_first_seq.set(queued.first_seq().unwrap_or(0));
+        }
+        // Release: pairs with `InboxReader::has_overflow`: the look at the ring that follows finds what is older. (The
+        // lock passes on the slots of the run.)
+        self.overflow_len.store(queue.len(), ord!("inbox.overflow.publish", Release));
     }
 
     /// Whether a thread that must make no system call may write or read the inbox.
@@ -97,23 +112,15 @@ impl Inbox {
     pub(crate) fn preallocate(&self) {
         let mut overflow = self.lock_overflow();
         overflow.is_preallocated = true;
-        overflow.reserve();
+        overflow.reserve(self.skips);
     }
 
-    /// The receiver gets a lane of this capacity. It has a `cursor` there if the lane has several readers.
-    pub(crate) fn add_lane(
-        &self,
-        key: u32,
-        capacity: usize,
-        cursor: Option<&Arc<SubscriberCursor>>,
-    ) {
+    /// The receiver gets a lane of this capacity. A membership counts as a lane of one slot, for its bookmark.
+    pub(crate) fn add_lane(&self, capacity: usize) {
         let mut overflow = self.lock_overflow();
         overflow.runs_max += capacity + 1;
         overflow.lane_count += 1;
-        overflow.reserve();
-        if let (Some(lanes), Some(cursor)) = (&mut overflow.skippable, cursor) {
-            lanes.add(key, capacity, cursor.clone());
-        }
+        overflow.reserve(self.skips);
     }
 
     /// Returns how many runs the receiver's lanes can have together.
@@ -144,13 +151,23 @@ impl Inbox {
         if overflow.is_preallocated {
             overflow.shrink();
         }
-        overflow.skippable.iter_mut().zip(key).for_each(|(lanes, key)| lanes.remove(key));
+        overflow.skipping.iter_mut().zip(key).for_each(|(skipping, key)| skipping.remove(key));
+    }
+
+    /// A membership has ended, and the receiver never hears of its key.
+    pub(in crate::engine::lane) fn add_lost_key(&self, key: u32) {
+        self.lock_overflow().lost_keys.push(key);
+    }
+
+    /// Returns such keys. The caller frees them.
+    pub(crate) fn take_lost_keys(&self) -> Vec<u32> {
+        std::mem::take(&mut self.lock_overflow().lost_keys)
     }
 
     /// Frees the memory of the queue, after the receiver was dropped. Senders can keep the inbox for long.
     pub(crate) fn clear_overflow(&self) {
         let mut overflow = self.lock_overflow();
         (overflow.queue, overflow.is_preallocated) = (VecDeque::new(), false);
-        overflow.new_lanes = VecDeque::new();
+        (overflow.new_lanes, overflow.skipping) = (VecDeque::new(), None);
     }
 }

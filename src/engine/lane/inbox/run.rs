@@ -1,24 +1,45 @@
-//! `Run`: one entry of an inbox, as the dispatcher and the receiver pass it around.
-//! `Queued`: one of its overflow queue.
+//! `Run`: one entry of an inbox, as the dispatcher and the receiver pass it around. `Queued`: one of its overflow
+//! queue.
 
 /// Adjacent messages of one lane that were handed out together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Run {
-    /// The receiver's key for the lane.
+    /// The receiver's key for the lane, or for its membership of the lane's group.
     pub(crate) key: u32,
     pub(crate) len: u32,
     /// The sequence number of the first message, if the mask is 0 or has its lowest bit.
     pub(crate) first_seq: u64,
-    /// The sequence numbers are `first_seq` plus the positions of these bits. 0 if they are adjacent.
-    pub(crate) mask: u64,
-    /// Whether the lane ends after this run.
+    /// Of broadcasts: the address of their first slot. Otherwise the [mask](Self::mask).
+    pub(crate) detail: u64,
+    pub(crate) is_broadcast: bool,
+    /// Whether the lane or the membership ends after this run.
     pub(crate) last: bool,
 }
 
 impl Run {
+    /// Makes a run of broadcasts in adjacent slots. Its key is still missing.
+    #[inline]
+    pub(crate) fn of_broadcasts(len: u32, first_seq: u64, address: u64) -> Self {
+        Self { key: 0, len, first_seq, detail: address, is_broadcast: true, last: false }
+    }
+
+    /// Returns the rest of a run of broadcasts, whose slots have this size. At least one is left.
+    pub(crate) fn without_first(self, count: u32, slot_len: u64) -> Self {
+        let (first_seq, detail) =
+            (self.first_seq + u64::from(count), self.detail + u64::from(count) * slot_len);
+        Self { len: self.len - count, first_seq, detail, ..self }
+    }
+
+    /// The sequence numbers are `first_seq` plus the positions of these bits. 0 if they are adjacent.
+    #[inline(always)]
+    pub(crate) fn mask(&self) -> u64 {
+        if self.is_broadcast { 0 } else { self.detail }
+    }
+
     /// Returns the sequence number of the last message. None if the run has no message.
+    #[inline(always)]
     pub(super) fn last_seq(&self) -> Option<u64> {
-        let span = match self.mask {
+        let span = match self.mask() {
             0 => u64::from(self.len),
             mask => u64::from(u64::BITS - mask.leading_zeros()),
         };
@@ -35,31 +56,38 @@ pub(crate) enum Peeked {
         key: u32,
         seq: u64,
     },
+    /// A run of one broadcast.
+    Broadcast {
+        key: u32,
+        seq: u64,
+        address: u64,
+    },
     Other,
 }
 
-/// An entry of an overflow queue. Only a [skipping](super::skipping) member has other entries than runs.
+/// An entry of an overflow queue, or of a group's backlog.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Queued {
     Run(Run),
-    Skippable(SkippableRun),
+    /// The broadcasts of a group from this number on.
+    Bookmark {
+        key: u32,
+        seq: u64,
+    },
+    /// The member does not get the next broadcasts of a group, from this number on. It has lost them, or has joined a
+    /// follower's group after they were forwarded.
+    Passed {
+        key: u32,
+        count: u64,
+        seq: u64,
+    },
     Lost(Lost),
 }
 
 // The manual's bound on memory relies on it.
-const _: () = assert!(size_of::<Queued>() == 32);
+const _: () = assert!(size_of::<Queued>() <= 32);
 
-/// A run of broadcasts that a skipping member can lose. It has at least one message.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct SkippableRun {
-    pub(crate) key: u32,
-    pub(crate) len: u32,
-    pub(crate) first_seq: u64,
-    /// The position of the first message in its lane. The lane's runs before it may have become [`Lost`].
-    pub(crate) position: u64,
-}
-
-/// Broadcasts of any lanes that a skipping member has lost. It gets nothing that lies between them.
+/// Broadcasts that a skipping member has lost. Only those of other groups can lie between them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Lost {
     pub(crate) count: u64,
@@ -68,19 +96,20 @@ pub(crate) struct Lost {
 }
 
 impl Queued {
-    /// Returns the sequence number of the first message. None for the end of a lane, which has no number of its own.
+    /// Returns the sequence number of the first message. None for an entry that has no number of its own.
     pub(crate) fn first_seq(&self) -> Option<u64> {
         match *self {
-            Self::Run(run) => (run.len > 0).then_some(run.first_seq),
-            Self::Skippable(SkippableRun { first_seq, .. })
-            | Self::Lost(Lost { first_seq, .. }) => Some(first_seq),
+            Self::Run(Run { len: 0, .. }) | Self::Passed { .. } => None,
+            _ => Some(self.rank()),
         }
     }
-}
 
-impl From<SkippableRun> for Run {
-    fn from(SkippableRun { key, len, first_seq, .. }: SkippableRun) -> Self {
-        Self { key, len, first_seq, ..Self::default() }
+    /// Returns a number that no earlier entry of the same key exceeds.
+    pub(crate) fn rank(&self) -> u64 {
+        match *self {
+            Self::Run(Run { first_seq, .. }) | Self::Lost(Lost { first_seq, .. }) => first_seq,
+            Self::Bookmark { seq, .. } | Self::Passed { seq, .. } => seq,
+        }
     }
 }
 
@@ -90,12 +119,12 @@ impl Lost {
         Self { count: count.into(), first_seq, last_seq: first_seq + u64::from(count - 1) }
     }
 
-    /// Adds later messages.
+    /// Adds messages that begin later.
     pub(crate) fn add(&mut self, later: Self) {
         if self.count == 0 {
             self.first_seq = later.first_seq;
         }
         self.count += later.count;
-        self.last_seq = later.last_seq;
+        self.last_seq = self.last_seq.max(later.last_seq);
     }
 }

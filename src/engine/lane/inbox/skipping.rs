@@ -1,19 +1,58 @@
-//! The inbox of a skipping member. Its broadcasters never wait, so their lanes alone do not bound its runs.
+//! What the inbox of a skipping member knows beyond its runs: where its gaps end, and which groups it has left.
 //!
-//! The member loses a broadcast in one of two ways. Both raise a position in its cursor (`lane/subscriber/mod.rs`),
-//! below which it does not read:
-//!
-//! - A broadcaster needs the slot.
-//! - The lane has ended, or the member has left it, and the member has a whole capacity of newer messages in such
-//!   lanes. The message *expires* then. So the memory stays bounded while broadcasters come and go.
+//! Of all groups that it has left, the member keeps the newest messages, as many as one lane holds. A membership is
+//! *lost* if the receiver has not begun it, and all its messages have expired. Now and then the dispatcher replaces
+//! the entries of such memberships by their counts, and joins adjacent counts. The receiver never hears of their keys,
+//! so any thread can free these. So the memory stays bounded while a member that does not read joins and leaves.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use super::overflow::Overflow;
-use super::run::{Queued, Run, SkippableRun};
-use super::skippable_lanes::EndedRun;
-use super::{Inbox, InboxWriter, SubscriberCursor};
-use crate::sync::Arc;
+use super::run::{Lost, Queued, Run};
+use super::{Inbox, InboxWriter};
+use crate::engine::lane::newest::Newest;
+use crate::sync::Ordering::Relaxed;
+
+/// The end of a membership pays for the compaction of so many entries.
+const ENTRIES_PER_END: usize = 64;
+
+/// A skipping membership that has ended.
+pub(in crate::engine::lane) struct FormerMember {
+    /// The capacity of the group's lanes.
+    pub(in crate::engine::lane) capacity: u64,
+    /// The first number and the indexes of each run that the member can still read.
+    pub(in crate::engine::lane) kept: Vec<(u64, Range<u64>)>,
+    /// All its broadcasts, if one bookmark stands for them, and one gap could.
+    pub(in crate::engine::lane) whole: Option<Lost>,
+    /// Has the member lose the messages below an index.
+    pub(in crate::engine::lane) expire: Box<dyn Fn(u64) + Send + Sync>,
+}
+
+/// See the module's documentation.
+#[derive(Default)]
+pub(super) struct Skipping {
+    /// The first number of each run of the member's own senders that has come beside a bookmark.
+    pub(super) own_seqs: VecDeque<u64>,
+    /// By key.
+    former: BTreeMap<u32, Former>,
+    /// By sequence number. Each run has the key and the serial number of its membership.
+    newest: Newest<(u32, u64)>,
+    /// The greatest capacity of a group that the member has left.
+    capacity: u64,
+    /// How many memberships have ended: at all, and since the last compaction.
+    serial: u64,
+    ends: usize,
+}
+
+struct Former {
+    serial: u64,
+    /// The index behind the last message that has not expired, or 0.
+    kept_end: u64,
+    /// What a compaction has yet to count if the membership is lost.
+    whole: Option<Lost>,
+    expire: Box<dyn Fn(u64) + Send + Sync>,
+}
 
 impl Inbox {
     /// Whether the receiver is a skipping member.
@@ -22,88 +61,144 @@ impl Inbox {
         self.skips
     }
 
-    /// Returns the keys of the lanes of which a skipping member has lost everything. The caller removes these lanes.
-    pub(crate) fn take_lost_lanes(&self) -> Vec<u32> {
-        let mut overflow = self.lock_overflow();
-        overflow.skippable.iter_mut().flat_map(|lanes| lanes.take_lost()).collect()
+    /// Notes a run of one of the member's own senders.
+    #[cold]
+    pub(super) fn note_own_run(&self, run: Run) {
+        if run.len > 0 && self.bookmarked_seq() == u64::MAX {
+            self.lock_overflow().skipping().own_seqs.push_back(run.first_seq);
+        }
+    }
+
+    /// Returns the first number after `seq` at which a gap has to end. `seq` is not before the receiver's bookmarks.
+    pub(in crate::engine::lane) fn first_own_seq_after(&self, seq: u64) -> Option<u64> {
+        let of_run = || {
+            let overflow = self.lock_overflow();
+            let own_seqs = &overflow.skipping.as_ref()?.own_seqs;
+            own_seqs.get(own_seqs.partition_point(|&own| own <= seq)).copied()
+        };
+        let of_run = (self.last_entry_seq() > seq).then(of_run).flatten();
+        of_run.into_iter().chain(self.notices.first_after(seq)).min()
+    }
+
+    /// The receiver has no bookmark before this number.
+    pub(in crate::engine::lane) fn forget_own_seqs_below(&self, seq: u64) {
+        if self.skips
+            && let Some(skipping) = &mut self.lock_overflow().skipping
+        {
+            while skipping.own_seqs.pop_front_if(|own| *own < seq).is_some() {}
+        }
+    }
+
+    /// Replaces the entries of lost memberships by their counts.
+    #[cold]
+    fn compact(&self, overflow: &mut Overflow) {
+        // How many entries are left, and the one to which the next lost messages can be added.
+        let (mut len, mut open_gap) = (0, None);
+        for at in 0..overflow.queue.len() {
+            let Some(entry) = overflow.reduce(overflow.queue[at]) else { continue };
+            if let Queued::Lost(lost) = entry {
+                if let Some(Queued::Lost(gap)) = open_gap.map(|at| &mut overflow.queue[at])
+                    && self
+                        .notices
+                        .first_after(gap.first_seq)
+                        .is_none_or(|seq| seq > lost.first_seq)
+                {
+                    gap.add(lost);
+                    continue;
+                }
+                open_gap = Some(len);
+            } else if entry.first_seq().is_some() {
+                open_gap = None;
+            }
+            overflow.queue[len] = entry;
+            len += 1;
+        }
+        overflow.queue.truncate(len);
+        self.publish_bookmarks(overflow);
+        // Relaxed: under the lock. A read-modify-write passes on what the last append has released.
+        self.overflow_len.swap(len, Relaxed);
     }
 }
 
 impl InboxWriter {
-    /// Hands out a run to a skipping member. It begins at `position` of the lane in which the member has `cursor`.
-    #[inline(always)]
-    pub(crate) fn push_skippable(
+    /// Hands out the last run of a membership. A skipping member has its `former` state.
+    pub(in crate::engine::lane) fn end_membership(
         &mut self,
-        run: Run,
-        position: u64,
-        cursor: &Arc<SubscriberCursor>,
+        end: Run,
+        former: Option<FormerMember>,
     ) {
-        let Run { key, len, first_seq, .. } = run;
-        if len > 0 {
-            let queued = || Queued::Skippable(SkippableRun { key, len, first_seq, position });
-            self.push_as(Run { last: false, ..run }, queued);
-        }
-        if run.last {
-            // Before the end is handed out: the receiver that reads it frees the key.
-            self.keep_newest(key, position + u64::from(len), cursor);
-            self.push(Run { len: 0, ..run });
-        }
-    }
-
-    /// A lane has ended at the position `end`. Expires the oldest messages of all such lanes, if they are too many.
-    #[cold]
-    fn keep_newest(&self, key: u32, mut end: u64, cursor: &Arc<SubscriberCursor>) {
-        let Overflow { queue, skippable: Some(lanes), .. } = &mut *self.inbox.lock_overflow()
-        else {
-            unreachable!("the receiver skips")
-        };
-        let newest_seq = lanes.note_end(key, end - cursor.start());
         // A receiver closes only once, so the capacities of its lanes bound what it keeps.
-        if self.inbox.is_refusing() {
-            return;
-        }
+        let Some(former) = former.filter(|_| !self.inbox.is_refusing()) else {
+            return self.push(end);
+        };
+        // Before the end is handed out: the receiver that reads it frees the key.
+        self.inbox.lock_overflow().skipping().add_former(end.key, former);
+        self.push(end);
 
-        let queued =
-            queue.range(..index_beyond(queue, newest_seq)).rev().filter_map(
-                |queued| match *queued {
-                    Queued::Skippable(run) => Some(Run::from(run)),
-                    Queued::Run(_) | Queued::Lost(_) => None,
-                },
-            );
-        let oldest_seq = lanes.oldest_seq_if_full();
-        let newer =
-            queued.chain(self.unread_newest_first()).take_while(|it| it.first_seq >= oldest_seq);
-        let mut runs = newer.filter(|run| run.key == key && run.len > 0);
-
-        let start = cursor.position().unwrap_or(end);
-        while start < end {
-            // What these runs do not cover is older than all of them.
-            let (len, end_seq) = match runs.next() {
-                Some(run) => {
-                    (u64::from(run.len).min(end - start), run.first_seq + u64::from(run.len))
-                }
-                None => (end - start, 0),
-            };
-            end -= len;
-            let first_seq = end_seq.saturating_sub(len);
-            lanes.add_ended(EndedRun { first_seq, position: end, len, cursor: cursor.clone() });
+        let overflow = &mut *self.inbox.lock_overflow();
+        if overflow.skipping().ends * ENTRIES_PER_END > overflow.queue.len() {
+            overflow.skipping().ends = 0;
+            self.inbox.compact(overflow);
         }
-        lanes.expire_oldest();
     }
 }
 
-/// Returns an index from which on all runs of the queue begin after `seq`, by a binary search.
-///
-/// The end of a lane has no number to compare. The search goes on behind it, so the index need not be the lowest.
-fn index_beyond(queue: &VecDeque<Queued>, seq: u64) -> usize {
-    let (mut low, mut beyond) = (0, queue.len());
-    while low < beyond {
-        let middle = low + (beyond - low) / 2;
-        if queue[middle].first_seq().is_some_and(|first_seq| first_seq > seq) {
-            beyond = middle;
-        } else {
-            low = middle + 1;
+impl Skipping {
+    fn add_former(
+        &mut self,
+        key: u32,
+        FormerMember { capacity, kept, whole, expire }: FormerMember,
+    ) {
+        self.serial += 1;
+        self.ends += 1;
+        self.capacity = self.capacity.max(capacity);
+        let (serial, kept_end) = (self.serial, kept.last().map_or(0, |(_, indexes)| indexes.end));
+        self.former.insert(key, Former { serial, kept_end, whole, expire });
+
+        kept.into_iter().for_each(|(seq, indexes)| self.newest.add(seq, indexes, (key, serial)));
+        self.newest.keep(self.capacity, |(key, serial), below| {
+            if let Some(former) = self.former.get_mut(key).filter(|it| it.serial == *serial) {
+                (former.expire)(below);
+                former.kept_end = if below < former.kept_end { former.kept_end } else { 0 };
+            }
+        });
+    }
+
+    /// The key of a lane or a membership is free.
+    pub(super) fn remove(&mut self, key: u32) {
+        if self.former.remove(&key).is_some() && self.former.is_empty() {
+            (self.former, self.newest) = (BTreeMap::new(), Newest::default());
         }
     }
-    beyond
+
+    /// Returns what is left to count of a membership, if that is lost.
+    fn whole_if_lost(&mut self, key: u32) -> Option<&mut Lost> {
+        self.former.get_mut(&key).filter(|former| former.kept_end == 0)?.whole.as_mut()
+    }
+}
+
+impl Overflow {
+    pub(super) fn skipping(&mut self) -> &mut Skipping {
+        self.skipping.get_or_insert_default()
+    }
+
+    /// Returns what the receiver still has to learn of an entry.
+    fn reduce(&mut self, entry: Queued) -> Option<Queued> {
+        let skipping = self.skipping();
+        match entry {
+            Queued::Bookmark { key, .. }
+                if let Some(lost) = skipping.whole_if_lost(key).map(std::mem::take) =>
+            {
+                self.end_bookmark(lost.last_seq);
+                Some(Queued::Lost(lost))
+            }
+            Queued::Run(Run { key, last: true, .. })
+                if skipping.whole_if_lost(key).is_some_and(|it| it.count == 0) =>
+            {
+                self.lost_keys.push(key);
+                None
+            }
+            _ => Some(entry),
+        }
+    }
 }

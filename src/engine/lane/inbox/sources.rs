@@ -9,8 +9,8 @@
 //! dispatcher [closes](Inbox::close) the inbox when it has handed out all that these have sent.
 
 use super::Inbox;
-use crate::sync::Ordering::Relaxed;
 use crate::sync::atomic::AtomicU64;
+use crate::sync::{Arc, Count, Ordering::Relaxed};
 
 /// A source has ended. With nothing else in the word, the receiver takes no further source.
 const HAD_SOURCE: u64 = 1;
@@ -32,18 +32,13 @@ impl SourceCount {
     pub fn end(&self) -> bool {
         // Relaxed: it means nothing while this source counts.
         self.0.fetch_or(HAD_SOURCE, Relaxed);
-        self.withdraw()
-    }
-
-    /// A source was counted, and could not join. True if it was the last, and another one has ended before.
-    pub(crate) fn withdraw(&self) -> bool {
         // Release: pairs with `have_ended`.
         self.0.fetch_sub(ONE_SOURCE, ord!("inbox.sources.end", Release)) == ONE_SOURCE | HAD_SOURCE
     }
 
     /// Whether the last source has ended. If so, the caller finds the posts of all that have joined.
     pub fn have_ended(&self) -> bool {
-        // Acquire: pairs with `withdraw`.
+        // Acquire: pairs with `end`.
         self.0.load(ord!("inbox.sources.read", Acquire)) == HAD_SOURCE
     }
 }
@@ -58,6 +53,24 @@ impl Inbox {
     /// [refuses](Self::refuse_sources) it.
     pub(crate) fn add_own_source(&self) -> bool {
         !self.is_refusing() && self.add_source()
+    }
+
+    /// A source has ended. True if it was the last.
+    pub(crate) fn end_source(&self) -> bool {
+        let is_last = self.sources.end();
+        if is_last {
+            self.count_closed_member();
+        }
+        is_last
+    }
+
+    /// The receiver joins a group. It adds to this count when it [takes no source](Self::takes_no_source) any more.
+    pub(crate) fn report_close_to(&self, closed_members: &Arc<Count>) {
+        self.closed_members.get_or_init(|| closed_members.clone());
+    }
+
+    pub(super) fn count_closed_member(&self) {
+        self.closed_members.get().inspect(|count| _ = count.add(1));
     }
 
     /// Has the receiver take no further source. The caller then takes each lock under which a source joins.

@@ -38,7 +38,7 @@ impl Inbox {
         let (at, word) = written.into_iter().find(|(_, word)| word & LEN_MASK > 0)?;
         let entry = entry_at(&self.entries, at).0;
         // Relaxed, both: a report. The caller checks whether the number is possible.
-        let (first, mask) = (entry.first_seq.load(Relaxed), entry.mask.load(Relaxed));
+        let (first, mask) = (entry.first_seq.load(Relaxed), entry.detail.load(Relaxed));
         Some(if word & MASKED != 0 { first + u64::from(mask.trailing_zeros()) } else { first })
     }
 

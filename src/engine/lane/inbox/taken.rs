@@ -30,10 +30,7 @@ const RECENT_RUNS_MIN: usize = 1 << 16;
 pub(crate) struct TakenRuns {
     /// They come before the runs of the ring.
     runs: VecDeque<Queued>,
-    /// For how many further runs the `peak` is recent. 0 if no backlog is.
-    runs_left: usize,
-    /// The length of the longest recent backlog.
-    peak: usize,
+    peak: RecentPeak,
     /// The greatest length that the current backlog has had.
     longest: usize,
     /// The memory of `runs` is freed when they are read.
@@ -68,12 +65,11 @@ impl TakenRuns {
 
     /// Takes the first runs of the overflow queue. The caller has read all other runs, also those of the ring.
     ///
-    /// Returns whether the inbox has [lost lanes](Inbox::take_lost_lanes).
+    /// Returns whether the inbox has [lost memberships](Inbox::take_lost_keys).
     pub(crate) fn take_from(&mut self, inbox: &Inbox) -> bool {
         let mut overflow = inbox.lock_overflow();
         let len = overflow.queue.len();
-        // The dispatcher has to see the runs that a skipping member has not begun.
-        let count = len.min(if inbox.skips() { 1 } else { BATCH_LEN });
+        let count = len.min(BATCH_LEN);
         self.runs.extend(overflow.queue.drain(..count));
         // Otherwise these were only ends of lanes, and the first message is the same.
         if self.runs.iter().any(|taken| taken.first_seq().is_some()) {
@@ -84,36 +80,17 @@ impl TakenRuns {
         inbox.overflow_len.store(len - count, Relaxed);
 
         self.longest = self.longest.max(len);
-        if count == len && !self.keeps_memory_after_backlog() {
+        if count == len && !self.peak.keeps_memory_after(std::mem::take(&mut self.longest)) {
             overflow.shrink();
             self.frees_runs = !self.is_preallocated;
         }
-        overflow.skippable.as_ref().is_some_and(|lanes| lanes.has_lost())
-    }
-
-    fn keeps_memory_after_backlog(&mut self) -> bool {
-        let len = std::mem::take(&mut self.longest);
-        if len < self.peak / 4 {
-            return self.is_peak_recent_after(len);
-        }
-        let keeps = len <= SMALL_BACKLOG_MAX || len / 2 <= self.peak;
-        self.peak = self.peak.max(len);
-        self.runs_left = self.peak.saturating_mul(RECENT_FACTOR).max(RECENT_RUNS_MIN);
-        keeps
-    }
-
-    fn is_peak_recent_after(&mut self, runs: usize) -> bool {
-        self.runs_left = self.runs_left.saturating_sub(runs);
-        if self.runs_left == 0 {
-            self.peak = 0;
-        }
-        self.runs_left > 0
+        !overflow.lost_keys.is_empty()
     }
 
     /// The receiver has had so many runs that did not pass through the overflow queue.
     #[inline]
     pub(crate) fn count_other_runs(&mut self, runs: usize, inbox: &Inbox) {
-        if self.runs_left > 0 && !self.is_peak_recent_after(runs) {
+        if self.peak.runs_left > 0 && !self.peak.is_recent_after(runs) {
             self.free_memory(inbox);
         }
     }
@@ -124,5 +101,35 @@ impl TakenRuns {
             inbox.lock_overflow().shrink();
             self.runs.shrink_to_fit();
         }
+    }
+}
+
+/// The longest recent backlog of a queue, which decides whether the queue keeps its memory.
+#[derive(Default)]
+pub(in crate::engine::lane) struct RecentPeak {
+    /// For how many further runs it is recent. 0 if no backlog is.
+    runs_left: usize,
+    len: usize,
+}
+
+impl RecentPeak {
+    /// A backlog of so many runs was read. Returns whether its memory stays.
+    pub(in crate::engine::lane) fn keeps_memory_after(&mut self, len: usize) -> bool {
+        if len < self.len / 4 {
+            return self.is_recent_after(len);
+        }
+        let keeps = len <= SMALL_BACKLOG_MAX || len / 2 <= self.len;
+        self.len = self.len.max(len);
+        self.runs_left = self.len.saturating_mul(RECENT_FACTOR).max(RECENT_RUNS_MIN);
+        keeps
+    }
+
+    /// So many runs have not needed the memory. Returns whether it stays.
+    pub(in crate::engine::lane) fn is_recent_after(&mut self, runs: usize) -> bool {
+        self.runs_left = self.runs_left.saturating_sub(runs);
+        if self.runs_left == 0 {
+            self.len = 0;
+        }
+        self.runs_left > 0
     }
 }

@@ -14,9 +14,10 @@
 //! `assigned` can pass a message that is never read, since its receiver has left. `head` never passes `tail`.
 //!
 //! [`stall`] has what the sender may wait for, and wakes it. [`bell`] wakes the receiver. [`reserved`] has the
-//! numbers that were claimed without the shard's lock.
+//! numbers that were claimed without the shard's lock. [`group`] has what only the lane of a group needs.
 
 mod bell;
+mod group;
 pub(super) mod reserved;
 pub(super) mod stall;
 
@@ -25,10 +26,9 @@ use std::sync::OnceLock;
 use once_cell::race::OnceBox;
 
 use super::flags::{
-    CLOSING, FENCE_REQUEST, NEEDS_FENCE, NEEDS_PASS, NEEDS_RING, POISONED, RECEIVER_GONE, REVOKED,
+    CLOSING, NEEDS_FENCE, NEEDS_PASS, NEEDS_RING, POISONED, RECEIVER_GONE, REVOKED,
 };
 use super::keys::Keys;
-use super::tally::Tally;
 use crate::engine::trace::LabelCell;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
@@ -73,8 +73,8 @@ pub(crate) struct LaneState {
     sender_waits: SenderWaits,
     /// Names the receiver in traces, if there is only one.
     pub(crate) receiver_label: LabelCell,
-    /// Of a lane to a group with an owner.
-    pub(crate) tally: OnceLock<Arc<Tally>>,
+    /// Of a lane to a group: the state that stands for all lanes of that group.
+    pub(super) group: OnceLock<Arc<Self>>,
     /// Made with the first message that has a key for its receiver.
     pub(super) keys: OnceLock<Keys>,
     /// The messages below this position were begun or recalled: see `consumer/recall.rs`.
@@ -94,6 +94,8 @@ pub(super) struct SenderLine {
     pub(super) kept: AtomicU64,
     /// Of a forwarder's lane: no message with a sequence number up to this one will come. Written by the forwarder.
     advanced_to: AtomicU64,
+    /// Of a group's lane: the serial number of its stream, or 0 while it is eager. Written by the dispatcher.
+    stream: AtomicU64,
     /// The receiver's parker, and the lane's key in its doorbell. Set before the first message, or never.
     bell: OnceLock<(Arc<Parker>, u32)>,
 }
@@ -110,6 +112,8 @@ pub(super) struct ReceiverLine {
     last_seq: AtomicU64,
     /// Whether the sender has ever announced a wait. Until then, a single message needs no look at `sender_waits`.
     has_sender_waited: AtomicBool,
+    /// How many [rings](super::growth) the sender has begun.
+    pub(super) rings: Count,
     /// Set when a close first waits for the lane.
     closes: OnceBox<Closes>,
 }
@@ -146,7 +150,7 @@ impl LaneState {
             receiver: ReceiverLine::default(),
             sender_waits: SenderWaits::default(),
             receiver_label: LabelCell::default(),
-            tally: OnceLock::new(),
+            group: OnceLock::new(),
             keys: OnceLock::new(),
             decided: AtomicU64::new(0),
         }
@@ -221,7 +225,7 @@ impl LaneState {
 
     /// Returns how many messages have their sequence numbers.
     pub(crate) fn assigned(&self) -> u64 {
-        // Acquire: pairs with `set_assigned`: subscribers that the dispatcher had heard of before are in the list.
+        // Acquire: pairs with `set_assigned`: the runs of a group's lane are in the inboxes.
         self.receiver.assigned.load(ord!("lane.stamped.reclaim", Acquire))
     }
 
@@ -368,11 +372,11 @@ impl LaneState {
         self.sender.tail.load(Relaxed)
     }
 
-    /// Whether the lane has ended, or has a message from `head` on. Without a head, no message counts.
+    /// Whether the lane has ended, or has a message that its only receiver has yet to read.
     #[inline]
-    pub(super) fn has_news_from(&self, head: Option<u64>) -> bool {
-        let tail = self.tail_word();
-        tail & ENDED != 0 || head.is_some_and(|head| head < tail)
+    pub(crate) fn has_news(&self) -> bool {
+        // Relaxed: the caller has written the head. The mark of the end makes the word higher than each position.
+        self.tail_word() > self.receiver.head.load(Relaxed)
     }
 
     /// Sets `NEEDS_PASS`. A heavy barrier, or a fence if the sender passes fences, and a last check have to follow.
@@ -385,21 +389,16 @@ impl LaneState {
     }
 
     /// Asks the sender to pass a fence after each publication: by a ring, if it has a bell. A heavy barrier has to
-    /// follow. False if too many subscribers have asked.
-    pub(super) fn request_fences(&self) -> bool {
-        let has_bell = self.has_bell();
-        let add =
-            |it: u32| if has_bell { Some(it | NEEDS_RING) } else { it.checked_add(FENCE_REQUEST) };
-        // Relaxed, both: the barrier orders it before the checks that follow.
-        self.sender.flags.fetch_update(Relaxed, Relaxed, add).is_ok()
+    /// follow, unless the lane has had its wake-up flag since the last one.
+    pub(super) fn request_fences(&self) {
+        // Relaxed: the barrier orders it before the checks that follow.
+        self.sender.flags.fetch_or(if self.has_bell() { NEEDS_RING } else { NEEDS_FENCE }, Relaxed);
     }
 
     /// Revokes the caller's [request](Self::request_fences).
     pub(super) fn end_fences(&self) {
         // Relaxed: a sender that still sees the flag passes a fence too many.
-        self.sender
-            .flags
-            .fetch_sub(if self.has_bell() { NEEDS_RING } else { FENCE_REQUEST }, Relaxed);
+        self.sender.flags.fetch_and(!(NEEDS_RING | NEEDS_FENCE), Relaxed);
     }
 
     /// Whether the sender was asked for fences.

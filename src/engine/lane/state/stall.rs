@@ -13,8 +13,7 @@
 //! heavy barrier. The sender takes its announcement back when it has not parked for a while. From then on the receiver
 //! reads nothing but one word that is seldom written.
 //!
-//! A broadcaster waits for its slowest subscribers, so only those wake it. After a wake-up by a faster one it would
-//! park again at once, and ask all of them for fences.
+//! The writer of a group's lane announces nothing here. Its last look leaves a call (`lane/backlog/calls.rs`).
 //!
 //! A close of the engine that waits until the lane is read announces itself in the same word. So the receiver needs
 //! no further check for it.
@@ -44,14 +43,14 @@ pub(crate) struct SenderWaits {
     for_seq: AtomicBool,
     /// Whether the sender is a `SharedSender`, which takes a lock for each message.
     for_lock: AtomicBool,
-    /// The lane's tail when the sender last parked for free slots, or 0. The permits of a broadcaster count, too.
+    /// The lane's tail when the sender last parked for free slots, or 0.
     parked_at: AtomicU64,
 }
 
 /// The closes of the lane's engine.
 pub(super) struct Closes {
     waiters: Arc<SeqWaiters>,
-    /// The lane has subscribers, so its head does not tell when one of them has read everything.
+    /// The state is that of a group, so its head does not tell when a member has read everything.
     is_broadcast: bool,
 }
 
@@ -82,12 +81,17 @@ impl SenderWaits {
         parked_at > 0 && tail <= parked_at + FENCED_MESSAGES
     }
 
-    /// Takes the announcement back if the sender has not parked for many messages.
+    /// Whether the sender has announced a wait, and has not parked for many messages.
+    #[inline]
+    pub(in crate::engine::lane) fn is_slot_wait_stale(&self, tail: u64) -> bool {
+        self.for_slots() != NOT_PARKING && !self.has_parked_lately(tail)
+    }
+
+    /// Takes the announcement back if it [is stale](Self::is_slot_wait_stale).
     #[inline]
     pub(in crate::engine::lane) fn withdraw_slot_wait(&self, tail: u64) {
-        let before = self.for_slots();
-        if before != NOT_PARKING && !self.has_parked_lately(tail) {
-            self.change_for_slots(before, NOT_PARKING);
+        if self.is_slot_wait_stale(tail) {
+            self.change_for_slots(self.for_slots(), NOT_PARKING);
         }
     }
 
@@ -129,6 +133,9 @@ impl LaneState {
     /// Announces that the sender is about to park for free slots. True if a heavy barrier has to follow.
     #[inline]
     pub(crate) fn announce_slot_wait(&self, tail: u64) -> bool {
+        if self.is_of_group() {
+            return false;
+        }
         let waits = self.waits();
         let (before, is_frequent) = (waits.for_slots(), waits.has_parked_lately(tail));
         if before == NOT_PARKING {
@@ -186,25 +193,14 @@ impl LaneState {
     #[inline]
     pub(crate) fn wake_sender(&self) {
         if self.waits().may_sender_wait() {
-            self.wake_waiters(0);
-        }
-    }
-
-    /// Wakes a broadcaster that waits for this subscriber, after its head has moved. `full_at` returns the tail at
-    /// which the earlier head has made the lane full.
-    #[inline(always)]
-    pub(in crate::engine::lane) fn wake_broadcaster(&self, full_at: impl FnOnce() -> u64) {
-        if self.waits().may_sender_wait() {
-            self.wake_waiters(full_at());
+            self.wake_waiters();
         }
     }
 
     #[cold]
     #[inline(never)]
-    fn wake_waiters(&self, tail_min: u64) {
-        let waits = self.waits();
-        // Relaxed: it is part of the announcement, so the same barriers order it.
-        if waits.is_sender_parked(&self.parker) && waits.parked_at.load(Relaxed) >= tail_min {
+    fn wake_waiters(&self) {
+        if self.waits().is_sender_parked(&self.parker) {
             self.parker.wake();
         }
         if let Some(Closes { waiters, is_broadcast }) = self.receiver.closes.get()

@@ -16,7 +16,7 @@
 use std::sync::Weak;
 
 use super::{AnyGroup, Endpoint};
-use crate::engine::board::{Change, Leave, Mark, MarkKind, Origin, Sent};
+use crate::engine::board::{Change, Leave, Mark, MarkKind, Origin};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
 use crate::sync::Arc;
@@ -57,15 +57,14 @@ impl Endpoint {
 
         // A receiver that has never had a source needs one whose end closes it.
         let was_kept_open = std::mem::take(&mut self.table.lock().is_kept_open);
-        if (was_kept_open || self.inbox.add_source()) && self.inbox.sources.end() {
+        if (was_kept_open || self.inbox.add_source()) && self.inbox.end_source() {
             shard.post_close(&self.inbox);
         }
         shard.pass_until(|| self.inbox.is_closed());
     }
 
     fn end_own_lanes(&self, shard: &Shard) {
-        let own = self.lanes().into_iter().filter(|incoming| incoming.cursor.is_none());
-        let open: Vec<_> = own.map(|it| it.lane).filter(|it| !it.state().is_revoked()).collect();
+        let open: Vec<_> = self.lanes().into_iter().filter(|it| !it.state().is_revoked()).collect();
         // A forwarder publishes under this lock, unless it finds the flag.
         let forwarding = shard.is_follower().then(|| shard.engine.forward_lock.lock());
         open.iter().for_each(|lane| lane.state().refuse());
@@ -109,11 +108,10 @@ impl Endpoint {
     /// broadcasts that it misses.
     fn stop_stage_after_sent(&self, shard: &Shard) {
         let Some(stage) = self.stage() else { return };
-        let lanes = if shard.is_follower() { Vec::new() } else { self.lanes() };
         let leave = Leave {
             inbox: self.inbox.clone(),
-            memberships: Vec::new(),
-            sent: lanes.iter().map(|incoming| Sent::on(&*incoming.lane)).collect(),
+            member: None,
+            sent: if shard.is_follower() { Vec::new() } else { self.sent() },
             stop_stage: Some(Box::new(move |clock| stage.set_removed_at(clock))),
         };
         shard.submit_change(Change::RemoveMembers { leave: Box::new(leave) });
@@ -126,6 +124,8 @@ impl Endpoint {
     }
 
     fn live_groups(&self) -> Vec<Arc<dyn AnyGroup>> {
-        self.groups.lock().iter().filter_map(Weak::upgrade).collect()
+        let mut groups = self.groups.lock();
+        super::prune(&mut groups);
+        groups.iter().filter_map(Weak::upgrade).collect()
     }
 }

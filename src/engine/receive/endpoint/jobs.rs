@@ -7,6 +7,8 @@
 //! nothing to tell it by: it moves between threads, and its waker can change.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::ops::{RangeBounds, RangeInclusive};
 use std::sync::Weak;
 
 use smallvec::SmallVec;
@@ -36,21 +38,23 @@ pub(crate) struct Jobs {
 }
 
 struct JobList {
-    /// The jobs that have reached a worker, the oldest first.
-    begun: Vec<Job>,
+    /// The jobs that have reached a worker.
+    begun: BTreeSet<Job>,
     /// How many of the receiver's messages are handled or lost, since its first one.
     ended: u64,
 }
 
+/// The jobs of one handle are adjacent in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Job {
-    seq: Seq,
     worker: Worker,
     /// None unless a blocking call has returned the job.
     thread: Option<u64>,
+    seq: Seq,
 }
 
 /// The caller of a shared receiver.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Worker {
     /// The id of the handle.
     pub(crate) handle: u64,
@@ -61,7 +65,7 @@ pub(crate) struct Worker {
 impl Jobs {
     /// The receiver has had `ended` messages before it was shared.
     pub(super) fn new(shard: Weak<Shard>, progress: Arc<ProgressCell>, ended: u64) -> Self {
-        Self { list: Mutex::new(JobList { begun: Vec::new(), ended }), progress, shard }
+        Self { list: Mutex::new(JobList { begun: BTreeSet::new(), ended }), progress, shard }
     }
 
     fn unhandled(&self) -> &Unhandled {
@@ -78,7 +82,7 @@ impl Jobs {
     /// A job has reached its worker. With `is_blocking`, that worker is the calling thread.
     pub(crate) fn begin(self: &Arc<Self>, seq: Seq, worker: Worker, is_blocking: bool) {
         let thread = if is_blocking { THREAD.try_with(|it| it.work_for(self)).ok() } else { None };
-        self.list.lock().begun.push(Job { seq, worker, thread });
+        self.list.lock().begun.insert(Job { seq, worker, thread });
     }
 
     /// The closure of a batch has returned for a job. A close still waits until its worker asks again.
@@ -89,24 +93,36 @@ impl Jobs {
     /// A worker asks for its next job, on this thread.
     pub(crate) fn finish_last(&self, asker: Worker) {
         let mut list = self.list.lock();
-        let find = |thread| list.begun.iter().find(|it| it.worker == asker && it.thread == thread);
-        let last = find(THREAD.try_with(|it| it.id).ok()).or_else(|| find(None)).map(|it| it.seq);
-        let was_moved = |worker: Worker| worker.handle == asker.handle && worker != asker;
-        let finished = list.take(|job| Some(job.seq) == last || was_moved(job.worker));
+        let oldest = |thread| {
+            let first = Job { worker: asker, thread, seq: Seq::ZERO };
+            list.begun
+                .range(first..)
+                .next()
+                .filter(|it| it.worker == asker && it.thread == thread)
+                .copied()
+        };
+        let last = oldest(THREAD.try_with(|it| it.id).ok()).or_else(|| oldest(None));
+        let mut finished: SmallVec<[_; 2]> = last.into_iter().collect();
+
+        // The jobs from before a move of the handle stand before and behind those with its present address.
+        let mut of_handle = list.begun.range(Job::all_of(asker.handle));
+        finished.extend(of_handle.by_ref().take_while(|job| job.worker != asker).copied());
+        finished.extend(of_handle.rev().take_while(|job| job.worker != asker).copied());
+        finished.iter().for_each(|job| _ = list.begun.remove(job));
         drop(list);
 
-        finished.iter().for_each(|&seq| self.set_handled(seq));
+        finished.iter().for_each(|job| self.set_handled(job.seq));
         self.count_ended(finished.len());
     }
 
     /// A handle is dropped.
     pub(crate) fn abandon_all_of(&self, handle: u64) {
-        self.abandon_if(|job| job.worker.handle == handle);
+        self.abandon_if(Job::all_of(handle), |_| true);
     }
 
-    fn abandon_if(&self, is_lost: impl Fn(&Job) -> bool) {
-        let lost = self.list.lock().take(is_lost);
-        lost.iter().for_each(|seq| self.unhandled().abandon(seq.get()));
+    fn abandon_if(&self, among: impl RangeBounds<Job>, is_lost: impl Fn(&Job) -> bool) {
+        let lost: SmallVec<[_; 2]> = self.list.lock().begun.extract_if(among, is_lost).collect();
+        lost.iter().for_each(|job| self.unhandled().abandon(job.seq.get()));
         self.count_ended(lost.len());
     }
 
@@ -131,9 +147,11 @@ impl Jobs {
     }
 }
 
-impl JobList {
-    fn take(&mut self, has_ended: impl Fn(&Job) -> bool) -> SmallVec<[Seq; 2]> {
-        self.begun.extract_if(.., |job| has_ended(job)).map(|job| job.seq).collect()
+impl Job {
+    fn all_of(handle: u64) -> RangeInclusive<Self> {
+        let at =
+            |address| Self { worker: Worker { handle, address }, thread: None, seq: Seq::ZERO };
+        at(0)..=at(usize::MAX)
     }
 }
 
@@ -152,7 +170,7 @@ impl WorkingThread {
 impl Drop for WorkingThread {
     fn drop(&mut self) {
         for jobs in self.queues.get_mut().iter().filter_map(Weak::upgrade) {
-            jobs.abandon_if(|job| job.thread == Some(self.id));
+            jobs.abandon_if(.., |job| job.thread == Some(self.id));
         }
     }
 }

@@ -1,12 +1,13 @@
 //! How lanes join a receiver's table, and leave it.
 
 use super::Endpoint;
-use super::incoming::IncomingLane;
+use super::incoming::Incoming;
 use super::table::Update;
 use crate::engine::board::{Change, NewWriter, Readers};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
 use crate::engine::lane::{ClosingFlag, LANES_MAX, Lane, LaneState, Producer};
+use crate::engine::lane::{Cursor, Released};
 use crate::sync::Arc;
 
 impl Endpoint {
@@ -20,7 +21,7 @@ impl Endpoint {
         let (state, is_first) = (lane.state(), self.generation() == 0);
         state.receiver_label.set(&self.label);
         let bell_in = (shard.is_sharded() && lane.is_plain()).then_some(shard);
-        let key = self.insert_lane(IncomingLane { lane: lane.clone(), cursor: None }, bell_in)?;
+        let key = self.insert_lane(Incoming::Lane(lane.clone()), bell_in)?;
         let joining = || Change::AddWriter {
             writer: writer(state.clone()),
             readers: Readers::One { inbox: self.inbox.clone(), key },
@@ -50,18 +51,26 @@ impl Endpoint {
 
     /// Has the lanes join that have had no message, since the receiver must not allocate from now on.
     pub(in crate::engine::receive) fn join_all(&self, shard: &Shard) {
-        self.lanes().into_iter().for_each(|incoming| shard.post_join_for_receiver(incoming.lane));
+        self.lanes().into_iter().for_each(|lane| shard.post_join_for_receiver(lane));
         shard.request_pass();
     }
 
-    pub(crate) fn add_lane(&self, incoming: IncomingLane) -> Result<u32, AddressError> {
-        self.insert_lane(incoming, None)
+    /// Gives a membership its key.
+    pub(crate) fn add_membership(&self, cursor: Arc<Cursor>) -> Result<u32, AddressError> {
+        self.insert_lane(Incoming::Membership(cursor), None)
+    }
+
+    /// Frees the key of a membership of which the receiver reads nothing more. Dropping the result runs user code.
+    pub(crate) fn remove_membership(&self, key: u32) -> Option<Released> {
+        let cursor = self.table.lock().lanes.get(key as usize)?.cursor()?.clone();
+        self.remove_lane(key);
+        Some(cursor.finish())
     }
 
     /// Adds a lane to the table. With `bell_in`, the lane gets a bell if one is left, and then counts as a source.
     fn insert_lane(
         &self,
-        incoming: IncomingLane,
+        incoming: Incoming,
         bell_in: Option<&Shard>,
     ) -> Result<u32, AddressError> {
         let mut state = self.table.lock();
@@ -77,22 +86,25 @@ impl Endpoint {
             self.inbox.note_second_lane();
         }
         if let Some(shard) = bell_in
-            && incoming.lane.state().connect_bell(self.inbox.parker(), key)
+            && incoming.state().connect_bell(self.inbox.parker(), key)
         {
             if !shard.admit_sender(&self.inbox) {
                 return Err(AddressError::Closed);
             }
-            incoming.lane.state().start_counting();
+            incoming.state().start_counting();
         }
         // The sweeper's note of a first message is an allocation.
         if incoming.has_bell() && !self.prefaults {
-            incoming.lane.state().set_new();
+            incoming.state().set_new();
         }
         // The dispatcher tells the inbox of a lane with a bell.
         if !incoming.has_bell() {
-            state.lanes_without_bell += 1;
+            match incoming.cursor() {
+                Some(cursor) => state.follows_group |= cursor.backlog.is_of_follower,
+                None => _ = state.without_bell.insert(key),
+            }
             self.had_without_bell.add(1);
-            self.inbox.add_lane(key, incoming.lane.capacity(), incoming.cursor.as_ref());
+            self.inbox.add_lane(incoming.runs_max());
         }
         state.lanes.insert(incoming);
         Ok(key)
@@ -102,7 +114,7 @@ impl Endpoint {
     pub(crate) fn remove_lane(&self, key: u32) {
         let mut table = self.table.lock();
         if let Some(incoming) = table.remove(key).filter(|incoming| !incoming.has_bell()) {
-            self.inbox.remove_lane(Some(key), incoming.lane.capacity());
+            self.inbox.remove_lane(Some(key), incoming.runs_max());
         }
         self.increment_generation();
     }
@@ -113,12 +125,9 @@ impl Endpoint {
         self.table.update(Update::Free(key));
     }
 
-    /// Frees the ended lanes of which a skipping member has lost each message. That can drop messages.
-    pub(crate) fn release_lost_lanes(&self) {
-        for key in self.inbox.take_lost_lanes() {
-            // The caller has not asked for these messages, so a panic of their destructors is not its own.
-            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| self.remove_lane(key))).ok();
-        }
+    /// Frees the ended memberships that have left the receiver nothing to read. That can drop messages.
+    pub(crate) fn release_lost_memberships(&self) {
+        self.inbox.take_lost_keys().into_iter().for_each(|key| drop(self.remove_membership(key)));
     }
 
     /// Ends a lane; the caller announces it. The receiver does not know a lane without messages, so its key is freed

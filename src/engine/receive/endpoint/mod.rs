@@ -22,21 +22,25 @@ mod report;
 mod table;
 mod watch;
 
-pub(crate) use incoming::IncomingLane;
+pub(crate) use incoming::Incoming;
 pub(super) use jobs::{Jobs, Worker};
 pub(crate) use joins::OutgoingLane;
 pub(crate) use remainder::Remainder;
 pub(super) use watch::Watch;
 
+use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::sync::{OnceLock, Weak};
 
 use slab::Slab;
 
 use super::progress::ProgressCell;
+use crate::engine::board::Sent;
 use crate::engine::driver::Shard;
 use crate::engine::error::{AddressError, NotifyError};
 use crate::engine::lane::{
-    Consumer, ForwardedSeqs, Inbox, LANES_MAX, Lane, Notice, NoticeKeys, PendingNotice,
+    AnyLane, Consumer, Cursor, ForwardedSeqs, Inbox, IsPassDue, LANES_MAX, Lane, LaneSource,
+    Notice, NoticeKeys, PendingNotice,
 };
 use crate::engine::trace::Label;
 use crate::engine::wait::Parker;
@@ -83,7 +87,7 @@ pub(crate) struct Endpoint {
     table: Table,
     /// A thread that also needs the table locks that first.
     notices: Mutex<Slab<Arc<PendingNotice>>>,
-    /// The groups that the receiver has joined.
+    /// The groups that the receiver has joined. The list can have one several times.
     groups: Mutex<Vec<Weak<dyn AnyGroup>>>,
     /// How often a lane or a notice has come or gone.
     generation: AtomicU64,
@@ -108,7 +112,7 @@ pub(crate) trait AnyGroup: Send + Sync {
     fn ask_owner_to_close(&self, receiver: &Endpoint) -> bool;
 
     /// The receiver of a member was dropped.
-    fn note_dropped_member(&self);
+    fn note_dropped_member(&self, receiver: &Endpoint);
 }
 
 /// In `passed_on`: each message reaches its caller when it is received.
@@ -161,15 +165,18 @@ impl Endpoint {
     /// The receiver joins a group, which it has to tell of its close and of its drop.
     pub(crate) fn add_group(&self, group: Weak<dyn AnyGroup>) {
         let mut groups = self.groups.lock();
-        groups.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&group));
-        groups.reserve_exact(1);
+        if groups.len() == groups.capacity() {
+            prune(&mut groups);
+            let more = groups.len().max(1);
+            groups.reserve_exact(more);
+        }
         groups.push(group);
     }
 
     /// Tells the groups that the receiver was dropped.
     pub(super) fn leave_groups(&self) {
         let groups = std::mem::take(&mut *self.groups.lock());
-        groups.iter().filter_map(Weak::upgrade).for_each(|group| group.note_dropped_member());
+        groups.iter().filter_map(Weak::upgrade).for_each(|group| group.note_dropped_member(self));
     }
 
     /// From now on, the receiver is a stage.
@@ -194,12 +201,41 @@ impl Endpoint {
         if let Some(lane) = self.inbox.take_new_lane(key) {
             return Consumer::new(Lane::of(lane), None);
         }
-        let IncomingLane { lane, cursor } = self.table.lock().lanes[key as usize].clone();
-        Consumer::new(Lane::of(lane), cursor)
+        let incoming = self.table.lock().lanes[key as usize].clone();
+        match incoming {
+            Incoming::Lane(lane) => Consumer::new(Lane::of(lane), None),
+            Incoming::Membership(cursor) => {
+                let blank = cursor.backlog.blank_lane().expect("the group has had a lane").clone();
+                Consumer::new(Lane::of(blank), Some(cursor))
+            }
+        }
     }
 
-    pub(crate) fn lanes(&self) -> Vec<IncomingLane> {
-        self.table.lock().lanes.iter().map(|(_, incoming)| incoming.clone()).collect()
+    /// Returns the lanes to this receiver alone.
+    pub(crate) fn lanes(&self) -> Vec<Arc<dyn AnyLane>> {
+        self.table.lock().lanes.iter().filter_map(|(_, it)| it.lane().cloned()).collect()
+    }
+
+    pub(super) fn memberships(&self) -> Vec<Arc<Cursor>> {
+        self.table.lock().lanes.iter().filter_map(|(_, it)| it.cursor().cloned()).collect()
+    }
+
+    /// Returns what was sent to the receiver, and may have no sequence numbers yet.
+    pub(super) fn sent(&self) -> Vec<Sent> {
+        let of_groups =
+            self.memberships().into_iter().flat_map(|it| it.backlog.unassigned(&|| true));
+        self.lanes()
+            .iter()
+            .map(|lane| LaneSource::of(&**lane))
+            .chain(of_groups)
+            .map(Sent::on)
+            .collect()
+    }
+
+    /// Whether the receiver has ever had a group, or a lane without a bell.
+    #[inline]
+    pub(super) fn has_had_without_bell(&self) -> bool {
+        self.had_without_bell.get() > 0
     }
 
     /// Adds a notice. It stays in the table until the receiver takes it, or it is withdrawn.
@@ -239,11 +275,12 @@ impl Endpoint {
     /// shared receiver has taken out of them, and has not passed on.
     ///
     /// A receiver that has closed and [is finished](Self::is_plain) has nothing to take, and waits for no other thread.
-    pub(crate) fn leave(&self, is_finished: bool) -> (Vec<IncomingLane>, u64) {
+    pub(crate) fn leave(&self, is_finished: bool) -> (Vec<Incoming>, u64) {
         let table = if is_finished { self.table.try_lock() } else { Some(self.table.lock()) };
         let Some(mut state) = table else { return (Vec::new(), 0) };
         state.has_left = true;
         let held = self.held(&state);
+        state.without_bell.clear();
         let lanes = std::mem::take(&mut state.lanes).into_iter().map(|(_, lane)| lane).collect();
         drop(state);
         self.forwarded.clear();
@@ -303,7 +340,7 @@ impl Endpoint {
     /// their messages.
     pub(super) fn is_plain(&self) -> bool {
         // Relaxed: the receiver has written it.
-        self.had_without_bell.get() == 0 && self.passed_on.load(Relaxed) == NOT_SHARED
+        !self.has_had_without_bell() && self.passed_on.load(Relaxed) == NOT_SHARED
     }
 
     /// Whether the receiver was dropped.
@@ -312,9 +349,10 @@ impl Endpoint {
     }
 
     /// Whether a pass may find something for the receiver: a message, a notice, or the end of a source.
-    pub(super) fn needs_pass(&self) -> bool {
+    pub(super) fn needs_pass(&self, shard: &Shard) -> bool {
         self.table.try_lock().is_none_or(|table| {
-            self.has_other_news(&table) || table.lanes.iter().any(|(_, lane)| lane.has_news())
+            self.has_other_news(&table)
+                || table.lanes.iter().any(|(_, lane)| lane.has_news(&|| shard.is_pass_due()))
         })
     }
 
@@ -328,7 +366,11 @@ impl Endpoint {
     #[cold]
     pub(super) fn has_news(&self, key: u32) -> bool {
         let Some(table) = self.table.try_lock() else { return true };
-        table.lanes.get(key as usize).is_some_and(IncomingLane::has_news)
+        table
+            .lanes
+            .get(key as usize)
+            .and_then(Incoming::lane)
+            .is_some_and(|lane| lane.state().has_news())
     }
 
     /// Whether a pass can find something that no lane shows.
@@ -360,31 +402,50 @@ impl Endpoint {
         self.inbox.parker().relay_to(merge, key);
     }
 
-    /// Returns the [depth](Self::depth). Has a pass find out first which messages of a new group are for the receiver.
+    /// Returns the [depth](Self::depth). A poll that follows finds these messages.
     pub(super) fn len(&self, shard: &Shard) -> usize {
-        let is_joining = self.table.lock().lanes.iter().any(|(_, incoming)| incoming.is_joining());
-        if is_joining {
-            shard.await_pass(|| true);
+        if shard.is_manual() {
+            return self.depth() as usize;
         }
-        self.depth() as usize
+        // No poll would find a broadcast whose writer is about to number it. So only the lanes that stream count.
+        let was_pass_due = Cell::new(false);
+        let depth = self.depth_if(&|| {
+            was_pass_due.set(was_pass_due.get() || shard.is_pass_due());
+            false
+        });
+        if !was_pass_due.get() {
+            return depth as usize;
+        }
+        shard.pass_until(|| !shard.is_pass_due());
+        self.depth_if(&|| false) as usize
     }
 
-    /// How many messages were published for the receiver and not received. A poll that follows finds them.
+    /// How many messages were published for the receiver and not received.
     pub(crate) fn depth(&self) -> u64 {
+        self.depth_if(&|| true)
+    }
+
+    fn depth_if(&self, is_pass_due: IsPassDue<'_>) -> u64 {
         let state = self.table.lock();
         // The lanes first: a message that leaves one meanwhile is counted twice, and not overlooked.
         let mut in_lanes = 0;
         // The first message of a lane counts when the lane has joined.
-        for (_, incoming) in state.lanes.iter().filter(|(_, it)| !it.lane.state().is_unjoined()) {
-            let depth = incoming.counts().depth();
+        for (_, incoming) in state.lanes.iter().filter(|(_, it)| !it.state().is_unjoined()) {
+            let depth = incoming.counts(is_pass_due).depth();
             if depth > 0 {
                 // Its sender may be about to ring.
-                incoming.lane.state().ring();
+                incoming.state().ring();
             }
             in_lanes += depth;
         }
         in_lanes + if state.has_left { 0 } else { self.held(&state) }
     }
+}
+
+/// Leaves each group that still exists in a list once.
+fn prune(groups: &mut Vec<Weak<dyn AnyGroup>>) {
+    let mut known = BTreeSet::new();
+    groups.retain(|group| group.strong_count() > 0 && known.insert(group.as_ptr().addr()));
 }
 
 impl NoticeKeys for Endpoint {

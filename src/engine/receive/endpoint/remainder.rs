@@ -13,7 +13,7 @@
 
 use std::any::Any;
 
-use super::{Endpoint, IncomingLane, TableState};
+use super::{Endpoint, Incoming, TableState};
 use crate::engine::driver::{Condition, OnClock, Policy, Shard};
 use crate::engine::receive::progress::ProgressCell;
 use crate::engine::wait::{Parker, WaiterId};
@@ -83,12 +83,12 @@ impl Endpoint {
 
 impl TableState {
     /// Returns a lane with a message for which a close waits. The newest one, which tends to be read last.
-    fn unread_lane(&self) -> Option<&IncomingLane> {
+    fn unread_lane(&self) -> Option<&Incoming> {
         self.lanes.iter().rev().map(|(_, lane)| lane).find(|lane| self.has_unread(lane))
     }
 
-    fn has_unread(&self, lane: &IncomingLane) -> bool {
-        !self.has_left && !self.is_internal && lane.counts().depth() > 0
+    fn has_unread(&self, lane: &Incoming) -> bool {
+        !self.has_left && !self.is_internal && lane.counts(&|| true).depth() > 0
     }
 
     fn is_counting_discards(&self) -> bool {
@@ -106,7 +106,7 @@ pub(crate) struct Remainder {
     shard: Arc<Shard>,
     endpoint: Arc<Endpoint>,
     /// The lane to be read. Without one, the close waits for the messages that are out of the lanes.
-    lane: Option<IncomingLane>,
+    lane: Option<Incoming>,
     /// The place among the closes of the engine. Dropping the condition frees it.
     id: Option<WaiterId>,
     /// The place among the waiters for the receiver's progress.
@@ -138,12 +138,12 @@ impl Condition for Remainder {
         let closes = &self.shard.engine.drain_waiters;
         self.id = Some(closes.add(parker, 0));
 
-        if let Some(IncomingLane { lane, cursor }) = &self.lane {
-            lane.state().announce_close(closes, cursor.is_some());
+        if let Some(lane) = &self.lane {
+            lane.state().announce_close(closes, lane.cursor().is_some());
         } else {
             let progress = self.endpoint.table.lock().progress.clone();
             self.at_progress = progress.map(|cell| {
-                let id = cell.add_waiter(parker, self.endpoint.inbox.last_seq());
+                let id = cell.add_waiter(parker, self.endpoint.inbox.last_known_seq());
                 (cell, id)
             });
         }
@@ -155,7 +155,7 @@ impl Condition for Remainder {
         let Some(id) = self.id.take() else { return };
         self.shard.engine.drain_waiters.remove(id);
         if let Some(incoming) = &self.lane {
-            incoming.lane.state().withdraw_close();
+            incoming.state().withdraw_close();
         }
         if let Some((cell, id)) = self.at_progress.take() {
             cell.waiters.remove(id);

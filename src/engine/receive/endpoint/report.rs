@@ -5,13 +5,18 @@ use std::time::Duration;
 use super::Endpoint;
 use crate::engine::board::{AnyReceiver, LaneReport, ReceiverStats};
 use crate::engine::clock::Seq;
-use crate::engine::lane::{LaneState, TargetLog};
+use crate::engine::lane::{LaneState, LaneView, TargetLog};
 use crate::sync::{Arc, Ordering::Relaxed};
 
 impl Endpoint {
     /// From now on, the unread messages count neither in the statistics nor for a close.
     pub(crate) fn set_internal(&self) {
         self.table.lock().is_internal = true;
+    }
+
+    /// Returns each lane of which the receiver can still read a message.
+    pub(in crate::engine::receive) fn views(&self) -> Vec<LaneView> {
+        self.table.lock().lanes.iter().flat_map(|(_, incoming)| incoming.views()).collect()
     }
 
     pub(crate) fn is_internal(&self) -> bool {
@@ -26,7 +31,7 @@ impl AnyReceiver for Endpoint {
     }
 
     fn for_lanes_with_bell(&self, each: &dyn Fn(&LaneState)) {
-        self.lanes().iter().filter(|it| it.has_bell()).for_each(|it| each(it.lane.state()));
+        self.lanes().iter().filter(|it| it.state().has_bell()).for_each(|it| each(it.state()));
     }
 
     fn report(
@@ -62,22 +67,25 @@ impl AnyReceiver for Endpoint {
             ..ReceiverStats::default()
         };
         for (_, incoming) in &state.lanes {
-            let lane = &incoming.lane;
-            let counts = incoming.counts();
-            let of_member = incoming.cursor.as_ref().map(|it| it.kept_slots(lane.state()));
-            stats.add_lane(LaneReport {
-                counts,
-                id: Arc::as_ptr(lane.state()).addr(),
-                kept_slots: of_member.unwrap_or_else(|| counts.depth()),
-                stalls: lane.state().stalls.get(),
-                capacity: lane.capacity(),
-                outbox: lane.target_log().and_then(|log| outbox_index(log)),
-                passed: self.forwarded.passed_by(lane.state()).map(Seq::new),
-            });
+            stats.received += incoming.received();
+            stats.stalls += incoming.stalls();
+            stats.inbox_len += incoming.cursor().map_or(0, |cursor| cursor.further_runs() as usize);
+            stats.inbox_capacity = stats.inbox_capacity.max(stats.inbox_len);
+            for LaneView { source, counts, kept_slots, capacity } in incoming.views() {
+                stats.add_lane(LaneReport {
+                    counts,
+                    id: Arc::as_ptr(&source.state).addr(),
+                    kept_slots,
+                    stalls: source.state.stalls.get(),
+                    capacity,
+                    outbox: source.target_log.and_then(|log| outbox_index(&log)),
+                    passed: self.forwarded.passed_by(&source.state).map(Seq::new),
+                });
+            }
         }
         let is_internal = state.is_internal;
         let with_bell = state.lanes.iter().filter(|(_, it)| it.has_bell() && !is_internal);
-        let reserved_at = with_bell.filter_map(|(_, it)| it.lane.state().reserved_at()).min();
+        let reserved_at = with_bell.filter_map(|(_, it)| it.state().reserved_at()).min();
         drop(state);
         // Relaxed: a count.
         stats.hold_back_above(self.passed_on.load(Relaxed));

@@ -4,12 +4,13 @@
 //! receiver only tries the lock. If that fails, it assumes that a pass is needed, or leaves an [`Update`] for the next
 //! holder. It gets each lane with a bell from the dispatcher (`lane/inbox/overflow.rs`).
 
+use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};
 
 use slab::Slab;
 use smallvec::SmallVec;
 
-use super::incoming::IncomingLane;
+use super::incoming::Incoming;
 use crate::engine::receive::progress::ProgressCell;
 use crate::engine::wait::{Node, Stack};
 use crate::sync::{Arc, Guard, Mutex, lock_without_parking, shrink_table};
@@ -27,9 +28,11 @@ pub(super) struct TableState {
     pub(super) has_left: bool,
     /// The messages that the dropped receiver left unread are counted.
     pub(super) discards_counted: bool,
-    pub(super) lanes: Slab<IncomingLane>,
-    /// How many of the lanes have no bit in the doorbell.
-    pub(super) lanes_without_bell: usize,
+    pub(super) lanes: Slab<Incoming>,
+    /// The keys of the receiver's own lanes that have no bit in the doorbell.
+    pub(super) without_bell: BTreeSet<u32>,
+    /// The receiver has joined a group of a follower, whose lanes only a pass reads.
+    pub(super) follows_group: bool,
     /// Messages received through lanes that were removed.
     pub(super) past_received: u64,
     /// How often the senders of removed lanes had to wait.
@@ -59,7 +62,7 @@ pub(super) enum Update {
 pub(super) struct TableGuard<'a> {
     state: Guard<'a, TableState>,
     /// Dropped after the lock is released: the last owner of a lane drops messages, or a waker.
-    removed: SmallVec<[IncomingLane; 1]>,
+    removed: SmallVec<[Incoming; 1]>,
 }
 
 impl Table {
@@ -95,12 +98,12 @@ impl TableGuard<'_> {
     }
 
     /// Frees the key of a lane, and returns the lane.
-    pub(super) fn remove(&mut self, key: u32) -> Option<&IncomingLane> {
+    pub(super) fn remove(&mut self, key: u32) -> Option<&Incoming> {
         let incoming = self.lanes.try_remove(key as usize)?;
         shrink_table(&mut self.lanes);
-        self.past_received += incoming.counts().received;
-        self.past_stalls += incoming.lane.state().stalls.get();
-        self.lanes_without_bell -= usize::from(!incoming.has_bell());
+        self.past_received += incoming.received();
+        self.past_stalls += incoming.stalls();
+        self.without_bell.remove(&key);
         self.removed.push(incoming);
         self.removed.last()
     }
@@ -114,7 +117,7 @@ impl TableState {
 
     /// How many messages the receiver has taken out of its lanes.
     pub(super) fn received(&self) -> u64 {
-        self.past_received + self.lanes.iter().map(|(_, it)| it.counts().received).sum::<u64>()
+        self.past_received + self.lanes.iter().map(|(_, it)| it.received()).sum::<u64>()
     }
 }
 

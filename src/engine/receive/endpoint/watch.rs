@@ -1,15 +1,17 @@
 //! A receiver's list of its lanes without a bell, by which it finds out without a lock whether one has news.
 //!
-//! These are the lanes of broadcasters and outboxes, and all lanes if the drive is not the default one. A lane has
-//! *news* if it has a message that the receiver has not read, or has ended. The watch reads the tails themselves. So it
+//! These are the lanes of outboxes, those of its groups that stream (`lane/backlog/streams.rs`), and all senders
+//! if the drive is not the default one. A lane has *news* if it has a message for a step, or has ended. The watch reads the tails themselves. So it
 //! finds each message that was sent before, whatever passes and sweeps are doing meanwhile. It writes nothing that
 //! another thread reads.
 //!
-//! A look costs a load for each lane. With more than [`WATCHED_MAX`] lanes, the receiver leaves the looks to passes,
-//! which skip idle lanes.
+//! A look costs a load for each lane. With more than [`WATCHED_MAX`] lanes of its own, the receiver leaves the
+//! looks to passes, which skip idle lanes.
 
 use super::Endpoint;
-use crate::engine::lane::{LaneState, SubscriberCursor, TargetLog};
+use crate::engine::board::Change;
+use crate::engine::driver::Shard;
+use crate::engine::lane::{Cursor, GroupBacklog, LaneSource, LaneState};
 use crate::sync::Arc;
 
 /// To read more tails than these costs about as much as a pass.
@@ -21,6 +23,8 @@ pub(in crate::engine::receive) struct Watch {
     /// The generation of the table when it was copied.
     generation: u64,
     lanes: Vec<WatchedLane>,
+    /// How many of them are streams.
+    streams: usize,
     /// The table has too many lanes, or a pass can find something that no lane shows.
     needs_pass: bool,
     /// There are lanes to watch, or `needs_pass` holds. An empty `try_recv` reads only this.
@@ -30,12 +34,19 @@ pub(in crate::engine::receive) struct Watch {
 }
 
 struct WatchedLane {
-    state: Arc<LaneState>,
+    source: LaneSource,
     /// The lane had no news when this was its [`tail_word`](LaneState::tail_word).
     quiet_at: u64,
-    cursor: Option<Arc<SubscriberCursor>>,
-    /// If the lane is one of an outbox.
-    target_log: Option<Arc<TargetLog>>,
+    stream: Option<Stream>,
+}
+
+struct Stream {
+    serial: u64,
+    /// The receiver's key for the membership.
+    key: u32,
+    backlog: Arc<GroupBacklog>,
+    /// The lane's tail when the receiver last looked for quiet streams.
+    checked_at: u64,
 }
 
 impl Watch {
@@ -56,22 +67,87 @@ impl Watch {
     #[inline(always)]
     pub(in crate::engine::receive) fn find_news(&mut self, endpoint: &Endpoint) -> Option<usize> {
         self.update(endpoint);
-        if let [only] = &mut self.lanes[..] {
-            return only.has_news().then_some(0);
-        }
+        let mut has_ended_streams = false;
         for _ in 0..self.lanes.len() {
             self.last = if self.last + 1 < self.lanes.len() { self.last + 1 } else { 0 };
-            if self.lanes[self.last].has_news() {
+            let lane = &mut self.lanes[self.last];
+            if lane.has_news() {
                 return Some(self.last);
             }
+            has_ended_streams |= lane.is_ended_stream();
+        }
+        if has_ended_streams {
+            self.remove_if(WatchedLane::is_ended_stream);
         }
         None
+    }
+
+    /// Returns how many streams the receiver polls.
+    #[inline]
+    pub(in crate::engine::receive) fn streams(&self) -> usize {
+        self.streams
+    }
+
+    /// Polls the streams of a group that have begun after the serial number `known`. Returns the next such number.
+    #[cold]
+    pub(in crate::engine::receive) fn add_streams(
+        &mut self,
+        key: u32,
+        cursor: &Cursor,
+        known: u64,
+    ) -> u64 {
+        self.remove_if(WatchedLane::is_ended_stream);
+        cursor.backlog.streams_after(known, |source| {
+            let stream = Stream {
+                serial: source.state.stream(),
+                key,
+                backlog: cursor.backlog.clone(),
+                checked_at: 0,
+            };
+            self.lanes.push(WatchedLane {
+                source: source.clone(),
+                quiet_at: 0,
+                stream: Some(stream),
+            });
+            (self.streams, self.has_work) = (self.streams + 1, true);
+        })
+    }
+
+    /// A membership has ended.
+    pub(in crate::engine::receive) fn remove_streams(&mut self, key: u32) {
+        self.remove_if(|lane| lane.stream.as_ref().is_some_and(|stream| stream.key == key));
+    }
+
+    /// Has a pass end the streams: all, or those of the groups with one that has been quiet since the last call.
+    #[cold]
+    pub(in crate::engine::receive) fn end_streams(&mut self, shard: &Shard, only_quiet: bool) {
+        let mut needs_pass = false;
+        for lane in self.lanes.iter_mut().filter(|lane| !lane.is_ended_stream()) {
+            let Some(Stream { backlog, checked_at, .. }) = &mut lane.stream else { continue };
+            let tail = lane.source.state.tail_word();
+            let is_quiet = std::mem::replace(checked_at, tail) == tail;
+            if (is_quiet || !only_quiet) && backlog.request_end_of_streams() {
+                shard.lock_topology().push(Change::EndStreams { backlog: backlog.clone() });
+                needs_pass = true;
+            }
+        }
+        if needs_pass {
+            shard.request_pass();
+        }
+        self.remove_if(WatchedLane::is_ended_stream);
+    }
+
+    #[cold]
+    fn remove_if(&mut self, is_removed: impl Fn(&WatchedLane) -> bool) {
+        self.lanes.retain(|lane| !is_removed(lane));
+        self.streams = self.lanes.iter().filter(|lane| lane.stream.is_some()).count();
+        self.has_work = self.needs_pass || !self.lanes.is_empty();
     }
 
     /// Returns the source of a lane: the lane itself, or the log of its outbox.
     #[inline(always)]
     pub(in crate::engine::receive) fn source(&self, index: usize) -> &LaneState {
-        let WatchedLane { state, target_log, .. } = &self.lanes[index];
+        let LaneSource { state, target_log } = &self.lanes[index].source;
         target_log.as_ref().map_or(state, |log| log.state())
     }
 
@@ -90,23 +166,22 @@ impl Watch {
     #[cold]
     fn copy(&mut self, endpoint: &Endpoint) {
         // Outside the lock: a lane may be the last owner of a waker.
-        self.lanes.clear();
+        self.lanes.retain(|lane| lane.stream.is_some());
         let Some(table) = endpoint.table.try_lock() else {
             // The next look tries again.
             (self.needs_pass, self.has_work) = (true, true);
             return;
         };
         self.generation = endpoint.generation();
-        let has_any = table.lanes_without_bell > 0;
-        self.needs_pass =
-            endpoint.has_other_news(&table) || has_any && table.lanes.len() > WATCHED_MAX;
-        if has_any && !self.needs_pass {
-            let without_bell = table.lanes.iter().filter(|(_, incoming)| !incoming.has_bell());
-            self.lanes.extend(without_bell.map(|(_, incoming)| WatchedLane {
-                state: incoming.lane.state().clone(),
+        self.needs_pass = endpoint.has_other_news(&table)
+            || table.follows_group
+            || table.without_bell.len() > WATCHED_MAX;
+        if !self.needs_pass {
+            let own = table.without_bell.iter().filter_map(|&key| table.lanes[key as usize].lane());
+            self.lanes.extend(own.map(|lane| WatchedLane {
+                source: LaneSource::of(&**lane),
                 quiet_at: 0,
-                cursor: incoming.cursor.clone(),
-                target_log: incoming.lane.target_log().cloned(),
+                stream: None,
             }));
         }
         self.last = self.lanes.len();
@@ -116,14 +191,22 @@ impl Watch {
 
 impl WatchedLane {
     #[inline(always)]
+    fn is_ended_stream(&self) -> bool {
+        self.stream.as_ref().is_some_and(|stream| stream.serial != self.source.state.stream())
+    }
+
+    #[inline(always)]
     fn has_news(&mut self) -> bool {
-        let tail = self.state.tail_word();
+        let state = &self.source.state;
+        let tail = state.tail_word();
         if tail == self.quiet_at {
             return false;
         }
-        // Most often the message has no number yet.
-        let has_news =
-            tail > self.state.assigned_relaxed() || self.state.has_news(self.cursor.as_deref());
+        let has_news = match self.stream {
+            Some(_) => state.assigned() < tail && !self.is_ended_stream(),
+            // Most often the message has no number yet.
+            None => tail > state.assigned_relaxed() || state.has_news(),
+        };
         if !has_news {
             self.quiet_at = tail;
         }

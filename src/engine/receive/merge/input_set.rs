@@ -351,10 +351,11 @@ impl<M: 'static> InputSet<M> {
     }
 
     /// Whether a pass can find something for one of the inputs, or moves the clock to the next message.
-    pub(super) fn need_pass(&self) -> bool {
+    pub(super) fn need_pass(&self, shard: &Shard) -> bool {
         let is_ahead = |Reverse((seq, _)): &Reverse<(u64, usize)>| *seq > self.watermark;
         self.heads.peek().is_some_and(is_ahead)
-            || self.silent.has_rung()
+            // A silent input can be a member of a group.
+|| !shard.has_only_senders() && !shard.is_at_rest() || self.silent.has_rung()
             || self.active().any(|state| state.input.needs_pass())
     }
 

@@ -72,7 +72,7 @@ impl<M: 'static> MergeReader<M> {
     ) -> usize {
         let taken = self.take_selected(max, &mut f);
         match &self.shard {
-            Some(shard) if taken < max && !shard.is_manual() && self.inputs.need_pass() => {
+            Some(shard) if taken < max && !shard.is_manual() && self.inputs.need_pass(shard) => {
                 shard.pass_for(caller, || true);
                 taken + self.take_selected(max - taken, f)
             }
@@ -162,7 +162,7 @@ impl<M: 'static> Reader for MergeReader<M> {
     }
 
     fn needs_pass(&self) -> bool {
-        self.inputs.need_pass()
+        self.shard.as_ref().is_some_and(|shard| self.inputs.need_pass(shard))
     }
 
     fn is_behind(&self) -> bool {

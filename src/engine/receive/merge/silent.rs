@@ -1,14 +1,15 @@
 //! The doorbell of a merge: its *silent* inputs cost a look nothing.
 //!
-//! An input is silent if it has nothing to read, and each of its senders rings. The parker of such an input relays
+//! An input is silent if it has nothing to read, each of its senders rings, and no lane of its groups streams.
+//! The parker of such an input relays
 //! each ring to the doorbell of the merge (`wait/parker.rs`), where the input's index is its key. These ring, too:
 //!
-//! - A pass that hands out a run, before it lifts the floor. The message's sender may not have rung yet.
+//! - A pass or a step that hands out a run, before it lifts the floor. The message's sender may not have rung yet.
 //! - A thread that adds or removes a lane or a notice of the input, or closes it.
 //!
 //! So a merge that has read the clock, and then its doorbell, knows that no silent input has anything up to that clock.
 //!
-//! An input with a lane that streams is *polled*, as is one with a lane without a bell. If the merge has checked many
+//! An input with a lane that streams is *polled*, as is the target of an outbox. If the merge has checked many
 //! polled inputs in vain, it asks their senders to ring.
 
 use crate::engine::receive::reader::KeySet;

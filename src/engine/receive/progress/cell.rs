@@ -229,7 +229,10 @@ impl ProgressCell {
         }
         // Relaxed: for statistics. The values may not fit together if the receiver goes on meanwhile.
         Some(match self.next.load(Relaxed) {
-            0 => inbox.first_unread_seq().filter(|&first| first > handled).unwrap_or(given),
+            0 => inbox
+                .first_unread_seq()
+                .filter(|&first| first > handled)
+                .unwrap_or_else(|| inbox.last_known_seq().max(handled + 1)),
             next => next.max(handled + 1),
         })
     }

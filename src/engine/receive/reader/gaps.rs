@@ -1,14 +1,14 @@
 //! How a skipping member passes over the messages that it has lost, and reports them as one gap.
 //!
-//! The member's cursor says which messages of a lane are lost (`lane/inbox/skipping.rs`), and the reader checks that
-//! before it begins a run. If the run is taken away while the reader is within it, the reader puts the rest back, and
-//! so checks it again. Of lost runs in the overflow queue, the dispatcher may have left only the count.
+//! The group's backlog says which messages are lost (`lane/backlog/cursor.rs`), and the reader checks that before it
+//! begins a run. If the run is taken away while the reader is within it, the reader puts the rest back, and so checks
+//! it again. Of the losses behind a bookmark, the reader gets only the count.
 //!
 //! Adjacent losses add up. The gap is returned before the next message or notice, or when nothing follows. It has the
 //! number of its first message, so no clock covers a lost message before the gap was returned.
 
 use super::{NextNotice, RunReader};
-use crate::engine::lane::{Lost, Notice, Queued, Run, Skipped};
+use crate::engine::lane::{Consumer, Lost, Notice, Queued, Run, Skipped};
 use crate::sync::Arc;
 
 /// The messages that were passed over since the last event.
@@ -33,36 +33,54 @@ impl<T: Send + 'static> RunReader<T> {
         true
     }
 
+    /// Whether messages were passed over since the last event.
+    #[inline]
+    pub(super) fn has_open_gap(&self) -> bool {
+        self.gap.as_ref().is_some_and(|gap| gap.lost.count > 0)
+    }
+
     /// Whether a skipping member has not lost the next message of the current lane, and nothing before it.
     #[inline]
     pub(super) fn is_next_kept(&self) -> bool {
-        let (Some(current), Some(gap)) = (&self.current, &self.gap) else { return false };
-        gap.lost.count == 0 && current.lane.lost_ahead().unwrap_or(0) == 0
+        !self.has_open_gap()
+            && self.current.as_ref().is_some_and(|current| current.lane.lost_ahead(1) == 0)
+    }
+
+    /// Makes a lane the current one, without a run.
+    fn select_without_run(&mut self, key: u32) -> &mut Consumer<T> {
+        self.begin_run(Run { key, ..Run::default() });
+        &mut self.current.as_mut().expect("it was just selected").lane
+    }
+
+    /// Adds the losses behind a bookmark to the gap.
+    ///
+    /// Another group can have messages between their first and their last number. So the progress passes the last one
+    /// only with a further entry, which has no messages.
+    fn add_lost(&mut self, lost: Lost) {
+        if lost.last_seq > lost.first_seq {
+            self.late.push(Queued::Lost(Lost { count: 0, first_seq: lost.last_seq, ..lost }));
+        }
+        match self.gap.as_mut().filter(|gap| gap.lost.count + lost.count > 0) {
+            Some(gap) => gap.lost.add(Lost { last_seq: lost.first_seq, ..lost }),
+            None => self.consumed_up_to = self.consumed_up_to.max(lost.first_seq),
+        }
     }
 
     /// Begins a run of a skipping member, unless some of it is lost or a gap comes first. The rest is the next run
     /// then.
     #[cold]
     pub(super) fn begin_or_pass_over(&mut self, next: Queued) {
-        let (run, position) = match next {
-            Queued::Run(run) => (run, 0),
-            Queued::Skippable(run) => (run.into(), run.position),
-            Queued::Lost(lost) => return self.gap.iter_mut().for_each(|gap| gap.lost.add(lost)),
+        let run = match next {
+            Queued::Run(run) => run,
+            Queued::Lost(lost) => return self.add_lost(lost),
+            Queued::Passed { key, count, .. } => {
+                return self.select_without_run(key).pass_over(count);
+            }
+            Queued::Bookmark { .. } => unreachable!("the reader has replaced it"),
         };
-
-        // A run without messages makes its lane the current one.
-        self.begin_run(Run { key: run.key, ..Run::default() });
-        let (Some(current), Some(gap)) = (&mut self.current, &mut self.gap) else { return };
-        if position > current.lane.granted() {
-            // An earlier entry has had their count.
-            current.lane.pass_over(position - current.lane.granted());
-        }
-        let lost = current.lane.lost_ahead().unwrap_or(0).min(u64::from(run.len)) as u32;
+        let lost = self.select_without_run(run.key).lost_ahead(run.len);
         if lost == 0 {
-            if run.len == 0 {
-                // The end of a lane must not move the progress past a gap that has yet to be returned.
-                self.begin_run(Run { first_seq: 0, ..run });
-            } else if self.end_gap() {
+            if run.len > 0 && self.end_gap() {
                 self.taken.put_back(Queued::Run(run));
             } else {
                 self.begin_run(run);
@@ -70,11 +88,10 @@ impl<T: Send + 'static> RunReader<T> {
             return;
         }
 
-        current.lane.pass_over(u64::from(lost));
-        gap.lost.add(Lost::adjacent(run.first_seq, lost));
+        self.select_without_run(run.key).pass_over(u64::from(lost));
+        self.gap.iter_mut().for_each(|gap| gap.lost.add(Lost::adjacent(run.first_seq, lost)));
         if lost < run.len {
-            let (len, first_seq) = (run.len - lost, gap.lost.last_seq + 1);
-            self.taken.put_back(Queued::Run(Run { len, first_seq, ..run }));
+            self.taken.put_back(Queued::Run(run.without_first(lost, Consumer::<T>::SLOT_LEN)));
         }
     }
 }

@@ -15,6 +15,7 @@ impl<T: Send + 'static> RunReader<T> {
         self.polled.reserve(LANES_RESERVED as u32 - 1);
         self.watch.reserve(LANES_RESERVED);
         self.taken.preallocate();
+        self.late.reserve(LANES_RESERVED);
     }
 
     /// The key of the current lane, or one that no lane has.
@@ -97,7 +98,9 @@ impl<T: Send + 'static> RunReader<T> {
             self.other_lanes.resize_with(self.other_lanes.len().max(highest as usize + 1), || None);
         }
         let mut lane = self.endpoint.lane(key);
-        self.polled.reserve(key);
+        if lane.cursor().is_none() {
+            self.polled.reserve(key);
+        }
         self.has_had_bell |= lane.fences.has_bell;
 
         // The receiver reads the tail of its only lane anyway. Rings are then of use only for parks.
@@ -111,15 +114,18 @@ impl<T: Send + 'static> RunReader<T> {
     pub(super) fn finish_lane(&mut self) {
         self.consumed_up_to = self.consumed_up_to();
         let Some(current) = self.current.take() else { return };
-        current.lane.finish();
         self.rung.watch(None);
         self.pacer.end_lane();
         // First the lane, then its key, which another lane can get.
         let (key, has_bell) = (current.key, current.lane.fences.has_bell);
         let capacity = current.lane.capacity() as usize;
+        let is_member = current.lane.cursor().is_some();
         drop(current);
         if has_bell {
             self.endpoint.finish_lane(key, capacity);
+        } else if is_member {
+            self.watch.remove_streams(key);
+            drop(self.endpoint.remove_membership(key));
         } else {
             self.endpoint.remove_lane(key);
         }

@@ -49,6 +49,12 @@ impl<T: Send + 'static> RunReader<T> {
         } else if self.is_current_due() && !self.has_other_rung() {
             // The claim checks the inbox itself. The only receiver of a shard then reads none of its entries.
             self.step_lane(self.current_key())
+        } else if self.begin_next_broadcast() {
+            // A batch goes on with the inbox. The board of an absorbed shard always says that a pass is due.
+            self.has_looked |= !self.inbox().has_had_two_lanes()
+                && self.watch.is_empty(&self.endpoint)
+                && !self.board.topology.due_pass.is_set();
+            Look::Found
         } else if self.find_next() {
             Look::Found
         } else {
@@ -66,6 +72,7 @@ impl<T: Send + 'static> RunReader<T> {
         let Some(lane) = self.watch.find_news(&self.endpoint) else {
             // The inbox last: see `board/floor.rs`.
             let is_certain = !self.watch.needs_pass() && self.shard.is_at_rest();
+            self.count_vain_streams();
             return if self.find_next() { Look::Found } else { Look::without_find(is_certain) };
         };
 

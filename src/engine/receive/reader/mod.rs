@@ -8,10 +8,12 @@
 //! | [`look`] | the one function by which each form of receiving finds its next run |
 //! | [`news`], [`own_runs`] | finding a lane with new messages; numbering those of a sender |
 //! | [`next_run`], [`gaps`] | the run or notice that comes next; what a skipping member has lost |
+//! | [`bookmarks`] | the runs of a member that has fallen behind |
 //! | [`lanes`], [`key_set`], [`run_seqs`] | the read ends of the lanes; sets of their keys; the numbers within a run |
 //! | [`pacing`] | letting the messages of a burst gather |
 //! | [`wake_ups`] | preparing the lanes for a park |
 
+mod bookmarks;
 mod gaps;
 mod key_set;
 mod lanes;
@@ -32,10 +34,11 @@ use crate::engine::clock::Seq;
 use crate::engine::driver::{Pace, Shard};
 use crate::engine::lane::{
     Consumer, Inbox, InboxReader, LaneState, Losses, MessageRef, Notice, Peeked, PendingNotice,
-    Queued, Run, SenderFences, TakenRuns,
+    Queued, Released, Run, SenderFences, TakenRuns,
 };
 use crate::engine::wait::{Parker, RungKeys};
 use crate::sync::{Arc, Local};
+use bookmarks::LateEntries;
 use gaps::Gap;
 use pacing::Pacer;
 use run_seqs::RunSeqs;
@@ -56,7 +59,7 @@ pub(super) struct RunReader<T> {
     has_had_bell: bool,
     /// The last pause beside a stamped call has seen a stream of them.
     is_stamped_stream: bool,
-    /// Set before the first use of `notice` or `taken`. Most receivers never read the cache lines of those two.
+    /// Set before the first use of `notice`, `taken` or `late`. Most receivers never read their cache lines.
     may_hold_back: bool,
     shard: Arc<Shard>,
     /// Two parts of `shard`, one load closer.
@@ -71,6 +74,7 @@ pub(super) struct RunReader<T> {
     notice: Option<(u64, NextNotice)>,
     /// The runs that were taken from the inbox and not read yet: of its overflow queue, or behind a notice.
     taken: TakenRuns,
+    late: LateEntries,
     /// The other lanes that have had a run, by key. The current lane has an empty place, unless it is the only one.
     other_lanes: Vec<Option<Consumer<T>>>,
     /// How many lanes `other_lanes` has.
@@ -109,6 +113,7 @@ impl<T: Send + 'static> RunReader<T> {
         let parker = endpoint.inbox.parker().clone();
         let mut reader = Self {
             taken: TakenRuns::default(),
+            late: LateEntries::default(),
             losses: Losses::new(endpoint.inbox.clone()),
             gap: endpoint.inbox.skips().then(Gap::new),
             may_hold_back: endpoint.inbox.skips(),
@@ -179,7 +184,11 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Takes the next message of the current run if it was recalled. Otherwise the caller has to begin it at once.
     pub(super) fn take_if_recalled(&mut self) -> Option<(Seq, T)> {
-        if self.current.as_ref()?.lane.begin_unless_recalled() { None } else { self.take_plain() }
+        if self.current.as_ref()?.lane.begin_unless_recalled() {
+            None
+        } else {
+            self.take_from_run()
+        }
     }
 
     /// Whether the current run has a message left. If so, the caller has to [lend](Self::lend) it at once.
@@ -283,6 +292,9 @@ impl<T: Send + 'static> RunReader<T> {
         match next {
             Peeked::Nothing => false,
             Peeked::Single { key, seq } => self.begin_single_run(key, seq),
+            Peeked::Broadcast { key, seq, address } => {
+                self.begin_single_broadcast(key, seq, address)
+            }
             Peeked::Other => self.begin_any_run(),
         }
     }
@@ -314,17 +326,37 @@ impl<T: Send + 'static> RunReader<T> {
         if let Some(rest) = current.settle(&self.endpoint, &mut self.losses) {
             self.taken.put_back(Queued::Run(rest));
         }
+        let freed = current.lane.take_freed_lanes();
         if current.last {
             self.finish_lane();
         }
+        freed.into_iter().for_each(Released::drop_or_panic);
     }
 
     /// Begins a run, which may be its lane's first.
     fn begin_run(&mut self, run: Run) {
-        // A run without messages has no number of its own.
+        // A run without messages has no number of its own. It must not move the progress past a notice or a gap.
+        let run = if run.len == 0 { Run { first_seq: 0, ..run } } else { run };
         self.consumed_up_to = self.consumed_up_to();
         self.select_lane(run.key);
-        self.set_run(run);
+        match self.current.as_ref().and_then(|current| current.lane.cursor()) {
+            Some(_) => self.set_broadcasts(run),
+            None => self.set_run(run),
+        }
+    }
+
+    /// Begins a run of the current membership.
+    #[inline(always)]
+    fn set_broadcasts(&mut self, run: Run) {
+        let Some(CurrentLane { key, last, lane, seqs }) = &mut self.current else { return };
+        lane.grant_broadcasts(run);
+        (*last, *seqs) = (run.last, RunSeqs::new(run.first_seq, 0));
+        self.pacer = Pacer::after(run, None, false);
+        if let Some(cursor) =
+            lane.cursor().filter(|it| it.backlog.has_stream_after(lane.known_streams))
+        {
+            lane.known_streams = self.watch.add_streams(*key, cursor, lane.known_streams);
+        }
     }
 
     /// Begins a run of the current lane.
@@ -332,7 +364,7 @@ impl<T: Send + 'static> RunReader<T> {
     fn set_run(&mut self, run: Run) {
         let Some(CurrentLane { key, last, lane, seqs }) = &mut self.current else { return };
         lane.grant(run.len.into());
-        (*last, *seqs) = (run.last, RunSeqs::new(run.first_seq, run.mask));
+        (*last, *seqs) = (run.last, RunSeqs::new(run.first_seq, run.mask()));
 
         // A task that is still parked relies on the rings: a `try_` call can come between two polls of a `Stream`.
         if lane.fences.are_unused(lane.granted()) && !self.parker.has_waiter() {
@@ -387,8 +419,9 @@ impl<T: Send + 'static> CurrentLane<T> {
         self.lane.release_slots();
         let missed = Some(self.lane.take_missed()).filter(|&missed| missed > 0)?;
         let first_seq = self.seqs.peek();
-        if self.lane.lost_ahead().is_some() {
-            return Some(Run { key: self.key, len: missed as u32, first_seq, ..Run::default() });
+        if self.lane.skipping_cursor().is_some() {
+            let rest = Run::of_broadcasts(missed as u32, first_seq, self.lane.next_address());
+            return Some(Run { key: self.key, ..rest });
         }
         // The run of a broadcast has adjacent numbers.
         self.seqs.passed += missed;

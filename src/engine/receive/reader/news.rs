@@ -1,13 +1,14 @@
 //! How a receiver finds a lane with new messages, without a lock and without a pass.
 //!
 //! A lane has *news* if it has ended, or has a message that no run has named. The receiver learns of that in one of
-//! three ways:
+//! four ways:
 //!
 //! | the lane | its sender | the receiver |
 //! |---|---|---|
 //! | has a bell | rings after each message | reads the doorbell, and then that lane's tail |
 //! | has a bell, and *streams* | does not ring | reads the tail in each look |
-//! | has no bell | – | reads the tail in each look: `endpoint/watch.rs` |
+//! | is an eager one of a group | runs the step itself | reads only its inbox: `lane/backlog/streams.rs` |
+//! | any other | – | reads the tail in each look: `endpoint/watch.rs` |
 //!
 //! So a silent lane with a bell costs a look nothing. A lane streams when it has had many messages since the receiver
 //! last parked, or is the only one (`lane/consumer/fences.rs`). It rings again after the next park, or when the
@@ -43,18 +44,54 @@ impl<T: Send + 'static> RunReader<T> {
     /// Whether only the current lane can have a message whose sender has not requested a pass.
     #[inline]
     pub(in crate::engine::receive) fn is_current_alone(&self) -> bool {
-        self.are_others_heard() && !self.has_other_rung()
+        self.are_others_heard() && !self.has_other_rung() && !self.may_wait_for_pass()
     }
 
     /// Whether the sender of each other lane rings, or requests a pass, after its next message.
     #[inline]
     pub(in crate::engine::receive) fn are_others_heard(&self) -> bool {
-        self.has_one_lane() || !self.are_others_polled()
+        (self.has_one_lane() || !self.are_others_polled()) && self.watch.streams() == 0
     }
 
-    /// Whether the current lane [is alone](Self::is_current_alone), and has no further message.
-    pub(in crate::engine::receive) fn is_lane_consumed(&self) -> bool {
-        self.is_current_alone() && self.current.as_ref().is_some_and(|it| !it.lane.has_news())
+    /// Whether a broadcast to the receiver may wait for a pass that its writer has requested.
+    #[inline]
+    fn may_wait_for_pass(&self) -> bool {
+        self.endpoint.has_had_without_bell() && self.shard.is_pass_due()
+    }
+
+    /// Whether it is certain that the receiver has no further message. The current run is consumed.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn is_lane_consumed(&mut self) -> bool {
+        let is_consumed = (self.has_one_lane() || !self.are_others_polled())
+            && !self.has_other_rung()
+            && self.current.as_ref().is_some_and(|it| !it.lane.has_news());
+        if !is_consumed || !self.endpoint.has_had_without_bell() {
+            return is_consumed;
+        }
+        let is_quiet = if self.has_only_bells() {
+            !self.shard.is_pass_due()
+        } else {
+            self.are_watched_quiet()
+        };
+        is_quiet && !self.has_pending()
+    }
+
+    #[inline(never)]
+    fn are_watched_quiet(&mut self) -> bool {
+        self.watch.find_news(&self.endpoint).is_none()
+            && !self.watch.needs_pass()
+            && self.shard.is_at_rest()
+    }
+
+    /// Counts the streams of groups that a look has read in vain. After many, has the quiet ones ended.
+    #[inline(always)]
+    pub(super) fn count_vain_streams(&mut self) {
+        if self.watch.streams() > FREE_READS && !self.inbox().serves_spinning() {
+            self.vain_reads += self.watch.streams() - FREE_READS;
+            if self.vain_reads > VAIN_READS_MAX {
+                self.end_streams();
+            }
+        }
     }
 
     /// Returns the key of a lane that has news. None if no lane with a bell has.
@@ -87,8 +124,19 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Has the senders ring, if all of them can. True if a heavy barrier has to follow.
     pub(in crate::engine::receive) fn request_rings(&mut self) -> bool {
+        if self.watch.streams() > 0 && !self.inbox().serves_spinning() {
+            self.watch.end_streams(&self.shard, true);
+        }
         self.watch.update(&self.endpoint);
         self.has_only_bells() && !self.are_all_flags_set() && self.request_wakeups()
+    }
+
+    /// Whether the last run was one of a group, nothing of it is left to do, and no lane has to be polled.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn is_between_broadcasts(&self) -> bool {
+        self.current.as_ref().is_some_and(|it| it.lane.cursor().is_some() && !it.lane.has_more())
+            && !self.is_run_unfinished()
+            && self.has_only_bells()
     }
 
     /// Whether each lane has a bell, and nothing else needs a pass, as of the last look.
@@ -100,6 +148,8 @@ impl<T: Send + 'static> RunReader<T> {
     /// Whether the step of another receiver can hand out the run of one lane, and leave the others.
     pub(in crate::engine::receive) fn can_step_leave_lanes(&self) -> bool {
         self.inbox().has_had_two_lanes() && !self.has_only_bells()
+            || self.watch.streams() > 1
+            || self.may_wait_for_pass()
     }
 
     /// Finds a lane with news among the bits that were taken from the doorbell, and then among its new ones.
@@ -148,10 +198,11 @@ impl<T: Send + 'static> RunReader<T> {
         found.map(|at| keys[at])
     }
 
-    /// Has all senders ring again, as before a park.
+    /// Has all senders ring again, as before a park, and ends the quiet streams of groups.
     #[cold]
     fn end_streams(&mut self) {
-        if self.request_wakeups() {
+        self.watch.end_streams(&self.shard, true);
+        if self.set_flags() {
             reach_publishers();
         }
     }

@@ -9,12 +9,52 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline(never)]
     pub(super) fn begin_single_run(&mut self, key: u32, seq: u64) -> bool {
         self.select_lane(key);
-        if self.gap.is_some() && !self.is_next_kept() {
+        if self.has_open_gap() {
             return self.begin_any_run();
         }
         self.inbox.advance();
         self.count_runs(1);
         self.set_run(Run { key, len: 1, first_seq: seq, ..Run::default() });
+        true
+    }
+
+    /// Begins the next run of the ring, which has one broadcast.
+    #[inline(never)]
+    pub(super) fn begin_single_broadcast(&mut self, key: u32, seq: u64, address: u64) -> bool {
+        self.select_lane(key);
+        if self.gap.is_some() && !self.is_next_kept() {
+            return self.begin_any_run();
+        }
+        self.inbox.advance();
+        self.count_runs(1);
+        self.set_broadcasts(Run { key, ..Run::of_broadcasts(1, seq, address) });
+        true
+    }
+
+    /// Whether the last run was one of a group.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn is_in_group(&self) -> bool {
+        self.current.as_ref().is_some_and(|current| current.lane.cursor().is_some())
+    }
+
+    /// Begins the next run if it is one broadcast of the current membership, and nothing else has to be done first.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn begin_next_broadcast(&mut self) -> bool {
+        let Some(current) =
+            self.current.as_ref().filter(|it| it.lane.cursor().is_some() && !it.lane.has_more())
+        else {
+            return false;
+        };
+        // The entry first: a notice before its run is there then.
+        let Some(run) = self.inbox.peek_broadcast(current.key) else { return false };
+        if self.is_run_unfinished() | self.inbox.has_more_than_ring()
+            || self.may_hold_back && (self.holds_back() || !self.is_next_kept())
+        {
+            return false;
+        }
+        self.inbox.advance();
+        self.count_runs(1);
+        self.set_broadcasts(run);
         true
     }
 
@@ -35,10 +75,19 @@ impl<T: Send + 'static> RunReader<T> {
         next.is_some()
     }
 
+    /// Takes the entry with the lowest number, which is no bookmark.
+    #[inline(always)]
+    fn take_run(&mut self) -> Option<Queued> {
+        match self.take_from_inbox() {
+            next @ (None | Some(Queued::Run(_))) if self.late.is_empty() => next,
+            next => self.merge_late(next),
+        }
+    }
+
     /// Takes the next run: of those that were taken before, else of the inbox, else of the inbox's overflow queue. The
     /// dispatcher writes no entry to the inbox while its overflow queue has a run.
     #[inline(always)]
-    fn take_run(&mut self) -> Option<Queued> {
+    pub(super) fn take_from_inbox(&mut self) -> Option<Queued> {
         if !self.taken.is_empty() {
             return self.taken.pop();
         }
@@ -57,7 +106,7 @@ impl<T: Send + 'static> RunReader<T> {
         }
         self.may_hold_back = true;
         if self.taken.take_from(self.inbox.inbox()) {
-            self.endpoint.release_lost_lanes();
+            self.endpoint.release_lost_memberships();
         }
         self.taken.pop()
     }
@@ -79,7 +128,7 @@ impl<T: Send + 'static> RunReader<T> {
 
         let limit = next.map_or(handed_out, |next| next.first_seq().unwrap_or(0));
         let is_gap_first = self.gap.is_some()
-            && self.inbox().notices.has_between(0, limit.saturating_add(1))
+            && self.inbox().notices.first_after(0).is_some_and(|seq| seq <= limit)
             && self.end_gap();
         if !is_gap_first {
             let Some((seq, key)) = self.inbox().notices.pop_up_to(limit) else { return next };
@@ -92,7 +141,7 @@ impl<T: Send + 'static> RunReader<T> {
     /// Whether the reader has taken a run or a notice from the inbox, and has not begun or returned it.
     #[inline(always)]
     pub(super) fn holds_back(&self) -> bool {
-        let has_any = || !self.taken.is_empty() || self.notice.is_some();
+        let has_any = || !self.taken.is_empty() || !self.late.is_empty() || self.notice.is_some();
         debug_assert!(self.may_hold_back || !has_any(), "the flag is set before each use");
         self.may_hold_back && {
             // Otherwise the compiler reads both fields in any case.

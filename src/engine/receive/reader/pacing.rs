@@ -47,7 +47,8 @@ impl Pacer {
 
     /// Returns the state after a run. `end` is the position behind it, if its lane has a bell and goes on.
     #[inline(always)]
-    pub(super) fn after(Run { len, mask, .. }: Run, end: Option<u64>, is_only_lane: bool) -> Self {
+    pub(super) fn after(run: Run, end: Option<u64>, is_only_lane: bool) -> Self {
+        let (len, mask) = (run.len, run.mask());
         // Sequence numbers between those of the run belong to other targets of the same outbox.
         let is_short = u64::from(len) <= ONE_BY_ONE_MAX && mask < 1 << ONE_BY_ONE_MAX;
         if is_short || !Mechanism::Coalescing.is_on() {
@@ -182,7 +183,7 @@ mod tests {
     use super::*;
 
     fn after(len: u32, mask: u64, end: Option<u64>, is_only_lane: bool) -> (u64, Pace, bool) {
-        let pacer = Pacer::after(Run { len, mask, ..Run::default() }, end, is_only_lane);
+        let pacer = Pacer::after(Run { len, detail: mask, ..Run::default() }, end, is_only_lane);
         (pacer.due_at, pacer.pace, pacer.is_one_by_one)
     }
 

@@ -8,11 +8,22 @@ impl<T: Send + 'static> RunReader<T> {
     /// Sets the wake-up flag of each lane that may lack it, and asks for fences where that is worthwhile. True if a
     /// heavy barrier has to follow, and not just a fence.
     pub(in crate::engine::receive) fn request_wakeups(&mut self) -> bool {
+        if self.watch.streams() > 0 {
+            self.watch.end_streams(&self.shard, false);
+        }
+        self.set_flags()
+    }
+
+    /// The part of [`request_wakeups`](Self::request_wakeups) for the lanes to this receiver alone.
+    pub(super) fn set_flags(&mut self) -> bool {
         self.renew_fences();
         self.vain_reads = 0;
         let mut is_heavy = false;
         while let Some(key) = self.polled.pop() {
-            let Some(lane) = self.known_lane_mut(key).filter(|it| it.fences.is_polled()) else {
+            let Some(lane) = self
+                .known_lane_mut(key)
+                .filter(|it| it.fences.is_polled() && it.cursor().is_none())
+            else {
                 continue;
             };
             if lane.fences.has_bell {
@@ -47,7 +58,7 @@ impl<T: Send + 'static> RunReader<T> {
     /// Whether the sender of each lane rings, or requests a pass, after its next message.
     #[inline]
     pub(in crate::engine::receive) fn are_all_flags_set(&self) -> bool {
-        self.polled.keys().is_empty()
+        self.polled.keys().is_empty() & (self.watch.streams() == 0)
     }
 
     /// Has the current lane's sender go on with its fences or its rings, as after a park.

@@ -1,17 +1,12 @@
-//! The members of a group and the lanes to all of them, behind one lock.
+//! The members of a group, behind one lock.
 //!
-//! ```text
-//!               lane A    lane B      lanes of broadcasters, forwarders, and outboxes that have sent to all
-//!   member 1    cursor    cursor
-//!   member 2    cursor    cursor      a `SubscriberCursor` is the position of one member in one lane
-//! ```
+//! A receiver joins and leaves under the group's lock, and the dispatcher learns of that by a change. The change says
+//! how far the lanes had come whose messages have no numbers, and the membership begins or ends only after those
+//! (`dispatcher/joins.rs`). So a broadcast reaches each receiver that was a member when it was sent, unless the group
+//! removes that receiver. The lanes and their messages belong to the group's backlog (`lane/backlog/`).
 //!
-//! A receiver that joins gets a cursor in each lane. A new lane gets a cursor for each member. Both happen under the
-//! group's lock, and the dispatcher learns of all these cursors by one change. The change also says how far each
-//! lane had come, and the new member begins only after those messages (`dispatcher/joins.rs`). A leave says so, too. So
-//! a broadcast reaches each receiver that was a member when it was sent, unless the group removes that receiver.
-//!
-//! The lock is released before a pass is requested or an outbox is woken, since both can run user code.
+//! No user code runs under the lock: it is released before a pass is requested, a writer is woken, or a lane is dropped.
+//! A receiver that is dropped takes itself off the lists, so these are never its last owner.
 //!
 //! [`lists`] has what the lock protects.
 
@@ -21,19 +16,16 @@ use std::sync::{OnceLock, Weak};
 
 use smallvec::SmallVec;
 
-use crate::engine::board::{Change, Join, Leave, Membership, NewWriter, Readers, Sent};
+use crate::engine::board::{Change, Join, Leave, NewWriter, Readers, Sent};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
-use crate::engine::lane::{AnyLane, LaneState, SubscriberCursor, Subscribers, Tally};
+use crate::engine::lane::{AnyLane, Cursor, GroupBacklog, Lane, Producer};
 use crate::engine::receive::{AnyGroup, Endpoint, ReceiverSpec};
 use crate::engine::trace::{self, Participant};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
-use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed, shrink_list};
-use lists::{GroupLane, Member, MemberLists};
-
-/// A group keeps the memory of so many members that were dropped, or of half of its members.
-const DROPPED_MAX: usize = 16;
+use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
+use lists::MemberLists;
 
 /// What the handles of a group share.
 pub(crate) struct GroupState {
@@ -44,12 +36,12 @@ pub(crate) struct GroupState {
     /// How often the members have changed. Written under the lock.
     generation: AtomicU64,
     lists: Mutex<MemberLists>,
+    pub(crate) backlog: Arc<GroupBacklog>,
     pub(super) owner: OnceLock<Owner>,
 }
 
 /// See `owned_group.rs`.
 pub(super) struct Owner {
-    pub(super) tally: Arc<Tally>,
     end_member: Box<dyn Fn(u64, Ending) -> bool + Send + Sync>,
     is_closed: AtomicBool,
 }
@@ -65,7 +57,7 @@ pub(crate) enum Ending {
 
 impl Owner {
     pub(super) fn new(end_member: Box<dyn Fn(u64, Ending) -> bool + Send + Sync>) -> Self {
-        Self { tally: Arc::default(), end_member, is_closed: AtomicBool::new(false) }
+        Self { end_member, is_closed: AtomicBool::new(false) }
     }
 
     pub(super) fn close(&self) {
@@ -98,7 +90,11 @@ pub(crate) enum Selectable {
 impl GroupState {
     pub(super) fn new(shard: Arc<Shard>, name: Option<Box<str>>, spec: ReceiverSpec) -> Self {
         let (generation, lists) = (AtomicU64::new(0), Mutex::new(MemberLists::default()));
-        Self { shard, name, spec, generation, lists, owner: OnceLock::new() }
+        let backlog = GroupBacklog::new(spec.capacity, spec.inbox, shard.is_follower());
+        if spec.prefaults {
+            backlog.preallocate();
+        }
+        Self { shard, name, spec, generation, lists, backlog, owner: OnceLock::new() }
     }
 
     /// Whether the owner refuses further messages.
@@ -112,8 +108,16 @@ impl GroupState {
         self.owner.get().is_some_and(|owner| (owner.end_member)(member.id, ending))
     }
 
-    pub(super) fn lanes(&self) -> Vec<Arc<dyn AnyLane>> {
-        self.lists.lock().lanes.iter().map(|known| known.lane.clone()).collect()
+    /// Locks the lists, which have no member that has closed.
+    fn lock_without_closed(&self) -> Guard<'_, MemberLists> {
+        let (mut lists, closes) = (self.lists.lock(), self.shard.global.closed_members.get());
+        if lists.known_closes != closes
+            && (!self.backlog.has_live_lane() || self.shard.is_poisoned())
+        {
+            lists.known_closes = closes;
+            lists.remove_closed();
+        }
+        lists
     }
 
     /// Adds a new receiver as a member, and announces the receiver to the dispatcher.
@@ -125,7 +129,8 @@ impl GroupState {
     ) {
         let (inbox, label) = (endpoint.inbox.clone(), endpoint.label.clone());
         endpoint.add_group(Arc::<Self>::downgrade(self));
-        self.add_member(self.lists.lock(), endpoint, id, options, |join| Change::AddReceiver {
+        endpoint.inbox.report_close_to(&self.shard.global.closed_members);
+        self.add_member(self.lists.lock(), &endpoint, id, options, |join| Change::AddReceiver {
             inbox,
             join,
         });
@@ -135,23 +140,20 @@ impl GroupState {
 
     /// Makes a receiver a member, unless it is one already.
     pub(super) fn join(self: &Arc<Self>, endpoint: &Arc<Endpoint>) -> Result<(), AddressError> {
-        let mut lists = self.lists.lock();
-        lists.remove_closed();
+        let lists = self.lock_without_closed();
         // The group first: a receiver that closes leaves it, or this call sees that it refuses sources.
         endpoint.add_group(Arc::<Self>::downgrade(self));
+        endpoint.inbox.report_close_to(&self.shard.global.closed_members);
         let inbox = &endpoint.inbox;
         if endpoint.has_left() || inbox.takes_no_source() || inbox.is_refusing() {
             return Err(AddressError::Closed);
         }
-        if lists.position(endpoint).is_none() {
+        if lists.get(endpoint.id).is_none() {
             let (options, change) = (MemberOptions::default(), |join| Change::AddMembers { join });
-            if !self.add_member(lists, endpoint.clone(), None, options, change) {
-                // A broadcaster, or a close, may wait for the cursors that the receiver had for a moment.
-                self.lanes().iter().for_each(|lane| lane.state().parker().wake());
-                self.shard.notify_drain();
+            if !self.add_member(lists, endpoint, None, options, change) {
                 return Err(AddressError::Closed);
             }
-            endpoint.release_lost_lanes();
+            endpoint.release_lost_memberships();
             trace::joined(Participant::Member(self.name.as_deref(), &endpoint.label));
         }
         Ok(())
@@ -161,148 +163,132 @@ impl GroupState {
     fn add_member(
         &self,
         mut lists: Guard<'_, MemberLists>,
-        endpoint: Arc<Endpoint>,
+        endpoint: &Arc<Endpoint>,
         id: Option<u64>,
         options: MemberOptions,
         make_change: impl FnOnce(Join) -> Change,
     ) -> bool {
-        let memberships = lists.add_member(endpoint, id, options, self.shard.clock().now());
+        let Endpoint { inbox, label, .. } = &**endpoint;
+        let cursor = Cursor::new(self.backlog.clone(), inbox.skips(), endpoint.id, label.clone());
+        let Ok(key) = endpoint.add_membership(cursor.clone()) else { return false };
+        let Some(earlier) =
+            cursor.join(inbox, key, options.gets_unnumbered, &|| self.shard.is_pass_due())
+        else {
+            drop(lists);
+            drop(endpoint.remove_membership(key));
+            return false;
+        };
+        if endpoint.prefaults {
+            self.backlog.preallocate();
+        }
+        // The group's lock also covers each publication, so the member gets exactly what is forwarded after this.
+        for seqs in &lists.forwarders {
+            endpoint.forwarded.add(seqs, seqs.state().published().0, self.shard.clock().now());
+        }
+        lists.add(endpoint.clone(), cursor.clone(), id, options);
         self.increment_generation();
-        let gets_all = options.gets_unnumbered || self.shard.is_follower();
-        let sent = if gets_all { Vec::new() } else { lists.unassigned() };
-        let make_change = |memberships| make_change(Join { memberships, sent });
-        let was_dropped = memberships.len() < lists.lanes.len();
-        let members = lists.members.len();
-        let listed = self.push_change(&mut lists, memberships, make_change);
-        let has_joined = !was_dropped && lists.members.len() == members;
-        unlock_and_wake_outboxes(lists);
+
+        let sent =
+            earlier.into_iter().filter(|_| !self.shard.is_follower()).map(Sent::on).collect();
+        let listed =
+            self.shard.lock_topology().push(make_change(Join { member: Some(cursor), sent }));
+        self.unlock_and_wake_writers(lists);
         self.shard.request_pass_for_changes(listed);
-        has_joined
+        true
     }
 
     /// Ends a membership. With `at_once`, the receiver also loses what it has not read yet, even if it left before.
-    ///
     /// Returns whether there was anything to end.
     pub(super) fn end_membership(&self, endpoint: &Arc<Endpoint>, at_once: bool) -> bool {
         let mut lists = self.lists.lock();
-        lists.remove_drained();
-        let position = lists.position(endpoint);
-        let (mut memberships, mut removals) = (Vec::new(), Vec::new());
-        if at_once {
-            let is_it = |member: &mut Member| Arc::ptr_eq(&member.endpoint, endpoint);
-            for former in lists.former.extract_if(.., is_it) {
-                removals.push(former.removal);
-                memberships.extend(former.memberships);
-            }
-        }
-        // Their leaves end these, and so have the broadcasts counted that were sent before.
-        let former = memberships.len();
-        if let Some(position) = position {
-            let member = lists.members.swap_remove(position);
-            for membership in &member.memberships {
-                if let Some((explicit_seqs, _)) = &membership.explicit_seqs {
-                    member.endpoint.forwarded.remove(explicit_seqs);
-                }
-            }
-            memberships.extend_from_slice(&member.memberships);
-            removals.push(member.removal.clone());
-            if !at_once {
-                lists.former.push(member);
-            }
+        let member = lists.remove(endpoint.id);
+        let cursor = member.as_ref().map(|member| member.cursor.clone());
+        let was_member = member.is_some();
+        if let Some(member) = member {
+            lists.forwarders.iter().for_each(|seqs| endpoint.forwarded.remove(seqs));
+            member.cursor.leave();
+            lists.add_former(member);
             self.increment_generation();
         }
-        let is_removed = at_once && position.is_some();
-        let ends_stage = is_removed && endpoint.stop_stage_at(self.shard.clock().now());
-        if at_once {
-            removals.iter().for_each(|removal| removal.remove());
-            memberships.iter().for_each(|membership| membership.cursor.revoke());
-        }
-        if position.is_none() && memberships.is_empty() {
+
+        let ends_stage = at_once && was_member && endpoint.stop_stage_at(self.shard.clock().now());
+        let revoked = at_once.then(|| lists.former.remove(&endpoint.id)).flatten();
+        let unfinished =
+            revoked.iter().flat_map(|former| &former.cursors).filter(|it| it.is_unfinished());
+        let released: Vec<_> = unfinished.map(|cursor| cursor.revoke()).collect();
+        if !was_member && released.is_empty() {
             return false;
         }
+
         // Under the lock, so that this change comes before that of the next receiver or lane that joins.
-        let leave = Leave {
+        let gets_sent = !at_once && !self.shard.is_follower();
+        let earlier = gets_sent.then(|| self.backlog.unassigned(&|| self.shard.is_pass_due()));
+        let sent = earlier.into_iter().flatten().map(Sent::on).collect();
+        let leave = Box::new(Leave {
             inbox: endpoint.inbox.clone(),
-            memberships: memberships[former..].to_vec(),
-            sent: if at_once || self.shard.is_follower() { Vec::new() } else { lists.unassigned() },
+            member: cursor,
+            sent,
             stop_stage: None,
-        };
-        let listed =
-            self.shard.lock_topology().push(Change::RemoveMembers { leave: Box::new(leave) });
-        unlock_and_wake_outboxes(lists);
-        // A sender may wait for the slots that the member kept, or until it has no member.
-        for membership in &memberships {
-            membership.lane.parker().wake();
-        }
+        });
+        let listed = self.shard.lock_topology().push(Change::RemoveMembers { leave });
+        self.unlock_and_wake_writers(lists);
         self.shard.request_pass_for_changes(listed);
         if ends_stage {
-            // No pass tells a member of a group without lanes.
+            // It ends also if no pass runs.
             endpoint.inbox.parker().wake();
         }
-        if position.is_some() {
+        drop(released);
+        endpoint.release_lost_memberships();
+        if was_member {
             trace::left(Participant::Member(self.name.as_deref(), &endpoint.label));
         }
         true
     }
 
-    /// Adds a lane to all members, and announces it.
-    pub(crate) fn add_lane(&self, lane: Arc<dyn AnyLane>, writer: NewWriter) {
-        let explicit_seqs =
-            if let NewWriter::Forwarder(seqs) = &writer { Some(seqs.clone()) } else { None };
+    /// Adds a lane to all members, and announces it. Returns its write end.
+    pub(crate) fn add_lane<T: Send + 'static>(
+        &self,
+        lane: Arc<Lane<T>>,
+        writer: NewWriter,
+    ) -> Producer<T> {
         let mut lists = self.lists.lock();
-        lists.remove_closed();
-        if let Some(owner) = self.owner.get() {
-            lane.state().tally.get_or_init(|| owner.tally.clone());
+        let (place, has_closed_members) = self.backlog.add_lane(&lane, self.spec.prefaults);
+        if has_closed_members {
+            lists.remove_closed();
         }
-        let lane = GroupLane { lane, explicit_seqs };
-        let now = self.shard.clock().now();
-        let members = lists.members.iter_mut();
-        let memberships = members.filter_map(|member| member.join_lane(&lane, now)).collect();
-        lists.lanes.push(lane);
-        let make_change = |members| Change::AddWriter { writer, readers: Readers::Group(members) };
-        let listed = self.push_change(&mut lists, memberships, make_change);
+        if let NewWriter::Forwarder(seqs) = &writer {
+            lists
+                .members()
+                .for_each(|it| it.endpoint.forwarded.add(seqs, 0, self.shard.clock().now()));
+            lists.forwarders.push(seqs.clone());
+        }
+        let listed = self
+            .shard
+            .lock_topology()
+            .push(Change::AddWriter { writer, readers: Readers::Group(place.clone()) });
         drop(lists);
         self.shard.request_pass_for_changes(listed);
-        self.release_lost_lanes();
+
+        let producer = Producer::new(lane, self.shard.global.closing.clone()).in_group(place);
+        let mut producer = producer.prefaulted_if(self.spec.prefaults);
+        if self.shard.is_closing() || self.is_closed() {
+            // The closing engine, or the group's owner, may have missed the lane.
+            producer.close();
+        }
+        producer
     }
 
-    /// Frees the lanes of which a skipping member has lost everything, so that they do not pile up while it rests.
-    pub(super) fn release_lost_lanes(&self) {
-        let lists = self.lists.lock();
-        let endpoints = lists.members.iter().map(|member| &member.endpoint);
-        let skipping: Vec<_> = endpoints.filter(|it| it.inbox.skips()).cloned().collect();
-        drop(lists);
-        skipping.iter().for_each(|endpoint| endpoint.release_lost_lanes());
-    }
-
-    /// Removes a lane that is about to end. No receiver joins it after this.
-    ///
-    /// Members keep their cursors until they have read everything. If nothing was sent (`has_sent`), no run tells them
-    /// of the lane's end, so their cursors are removed here.
-    pub(crate) fn remove_lane(&self, lane: &Arc<LaneState>, has_sent: bool) {
-        let mut lists = self.lists.lock();
-        let MemberLists { lanes, ended, .. } = &mut *lists;
-        if ended.len() == ended.capacity() {
-            ended.retain(|sent| !sent.is_assigned());
+    /// Ends a lane of the group. The caller announces that to the dispatcher.
+    pub(crate) fn end_lane<T>(&self, producer: &mut Producer<T>) {
+        if self.shard.is_follower() {
+            self.lists
+                .lock()
+                .forwarders
+                .retain(|seqs| !Arc::ptr_eq(seqs.state(), producer.lane().state()));
         }
-        let removed = lanes.extract_if(.., |known| Arc::ptr_eq(known.lane.state(), lane));
-        ended
-            .extend(removed.map(|known| Sent::on(&*known.lane)).filter(|sent| !sent.is_assigned()));
-        shrink_list(lanes, 0);
-        // The dispatcher has released the lane of a fenced sender. It never tells the members that joined after that.
-        let is_released = lane.is_released();
-        if !has_sent || is_released {
-            let is_over = |membership: &mut Membership| {
-                Arc::ptr_eq(&membership.lane, lane) && (!has_sent || membership.cursor.is_joining())
-            };
-            for Member { endpoint, memberships, .. } in &mut lists.members {
-                for membership in memberships.extract_if(.., is_over) {
-                    membership.cursor.finish();
-                    endpoint.remove_lane(membership.key);
-                }
-            }
-        }
-        lists.remove_drained();
+        producer.group_lane().inspect(|lane| lane.drop_writer(self.shard.is_poisoned()));
+        producer.end();
+        drop(self.backlog.take_garbage());
     }
 
     /// Calls `publish` for a forwarder's message, unless a member was given its sequence number before. Then this
@@ -312,50 +298,57 @@ impl GroupState {
     pub(crate) fn publish_if_unused<R>(&self, seq: u64, publish: impl FnOnce() -> R) -> Option<R> {
         let lists = self.lists.lock();
         let _forwarding = self.shard.engine.forward_lock.lock();
-        let is_unused = lists.members.iter().all(|member| !member.endpoint.forwarded.contains(seq));
+        let is_unused = lists.members().all(|member| !member.endpoint.forwarded.contains(seq));
         is_unused.then(publish)
     }
 
     /// A forwarder has ended: forgets the sequence numbers that no other forwarder can give again.
     pub(crate) fn prune_forwarded(&self) {
         let now = self.shard.clock().now();
-        for member in &self.lists.lock().members {
+        for member in self.lists.lock().members() {
             member.endpoint.forwarded.prune(now);
         }
     }
 
     /// Returns the members in the order in which they joined, each with its id and its options.
     pub(crate) fn members_in_order(&self) -> Vec<(u64, MemberOptions, Arc<Endpoint>)> {
-        let mut lists = self.lists.lock();
-        lists.remove_closed();
-        // The lists have no other order to keep.
-        lists.members.sort_unstable_by_key(|member| member.ordinal);
-        let members = lists.members.iter().filter(|it| it.options.selectable != Selectable::Never);
-        members.map(|member| (member.id, member.options, member.endpoint.clone())).collect()
+        let lists = self.lock_without_closed();
+        let mut members: Vec<_> = lists.members().filter(|member| member.is_listed()).collect();
+        members.sort_unstable_by_key(|member| member.ordinal);
+        members
+            .into_iter()
+            .map(|member| (member.id, member.options, member.endpoint.clone()))
+            .collect()
     }
 
     pub(super) fn count(&self, counts: impl Fn(MemberOptions) -> bool) -> usize {
-        let mut lists = self.lists.lock();
-        lists.remove_closed();
-        lists.members.iter().filter(|member| counts(member.options)).count()
+        self.lock_without_closed().members().filter(|member| counts(member.options)).count()
     }
 
-    /// Whether the group has no member that it counts.
+    /// Returns how many members the group counts.
+    pub(super) fn len(&self) -> usize {
+        self.lock_without_closed().len()
+    }
+
+    /// Whether the group has no member that it counts. From now on, it wakes its writers when that becomes true.
     pub(super) fn is_empty(&self) -> bool {
-        self.lists.lock().is_empty()
+        let mut lists = self.lock_without_closed();
+        lists.is_watched = true;
+        lists.len() == 0
     }
 
-    /// Whether the group [is empty](Self::is_empty), or its lock is held: perhaps by this thread, in a destructor.
+    /// Whether the group [is empty](Self::is_empty), or its lock is held.
     pub(super) fn may_be_empty(&self) -> bool {
-        self.lists.try_lock().is_none_or(|lists| lists.is_empty())
+        self.lists.try_lock().is_none_or(|lists| lists.len() == 0)
     }
 
     pub(super) fn set_selectable(&self, endpoint: &Arc<Endpoint>, selectable: Selectable) {
         let mut lists = self.lists.lock();
-        let Some(position) = lists.position(endpoint) else { return };
-        lists.members[position].options.selectable = selectable;
+        let Some(mut member) = lists.remove(endpoint.id) else { return };
+        member.options.selectable = selectable;
+        lists.insert(member);
         self.increment_generation();
-        unlock_and_wake_outboxes(lists);
+        self.unlock_and_wake_writers(lists);
     }
 
     /// How often the members have changed.
@@ -387,27 +380,32 @@ impl GroupState {
     }
 
     /// Finds the receiver to which a cursor belongs.
-    pub(super) fn member_of(&self, cursor: &Arc<SubscriberCursor>) -> Option<Arc<Endpoint>> {
-        let lists = self.lists.lock();
-        let has_cursor = |member: &&Member| {
-            member.memberships.iter().any(|membership| Arc::ptr_eq(&membership.cursor, cursor))
-        };
-        let member = lists.members.iter().chain(&lists.former).find(has_cursor)?;
-        Some(member.endpoint.clone())
+    pub(super) fn member_of(&self, cursor: &Cursor) -> Option<Arc<Endpoint>> {
+        let (lists, id) = (self.lists.lock(), cursor.receiver_id);
+        let former = lists.former.get(&id).map(|former| &former.endpoint);
+        lists.get(id).map(|member| &member.endpoint).or(former).cloned()
     }
 
-    /// Lists a change for the dispatcher. The caller requests the pass after it has released the lock.
-    fn push_change(
-        &self,
-        lists: &mut MemberLists,
-        memberships: Vec<Membership>,
-        make_change: impl FnOnce(Vec<Membership>) -> Change,
-    ) -> usize {
-        let mut refused = Vec::new();
-        let topology = self.shard.lock_topology();
-        let listed = topology.join_members(memberships, &mut refused, make_change);
-        lists.remove_refused(refused);
-        listed
+    /// Releases the lock after the members have changed. Wakes the outboxes that wait for a free slot at any member, and
+    /// the writers that wait until there is none.
+    fn unlock_and_wake_writers(&self, lists: Guard<'_, MemberLists>) {
+        let mut parkers: SmallVec<[_; 4]> =
+            lists.outbox_parkers.iter().filter_map(Weak::upgrade).collect();
+        if lists.is_watched && lists.len() == 0 {
+            parkers.extend(self.backlog.parkers());
+        }
+        drop(lists);
+        // Pairs with the barrier of an outbox that waits: it sees the generation, or this sees it parked.
+        fence!("group.tell.fence", SeqCst);
+        parkers.iter().for_each(|parker| parker.wake());
+    }
+}
+
+impl Drop for GroupState {
+    fn drop(&mut self) {
+        if self.lists.lock().members().any(|member| !member.endpoint.inbox.takes_no_source()) {
+            self.shard.submit_change(Change::RemoveGroup { backlog: self.backlog.clone() });
+        }
     }
 }
 
@@ -417,36 +415,18 @@ impl AnyGroup for GroupState {
     }
 
     fn has_member(&self, receiver: &Arc<Endpoint>) -> bool {
-        self.lists.lock().position(receiver).is_some()
+        self.lists.lock().get(receiver.id).is_some()
     }
 
     fn ask_owner_to_close(&self, receiver: &Endpoint) -> bool {
         self.ask_owner_to_end(receiver, Ending::Close)
     }
 
-    fn note_dropped_member(&self) {
-        // The holder of the lock may be this thread: a destructor can own a receiver.
-        let Some(mut lists) = self.lists.try_lock() else { return };
-        lists.dropped += 1;
-        if lists.dropped > DROPPED_MAX.max(lists.members.len() / 2) {
-            lists.dropped = 0;
-            lists.remove_closed();
-            lists.remove_drained();
-            shrink_list(&mut lists.members, 0);
-            lists
-                .lanes
-                .iter()
-                .filter_map(|it| it.lane.subscribers())
-                .for_each(Subscribers::remove_finished);
+    fn note_dropped_member(&self, receiver: &Endpoint) {
+        let mut lists = self.lists.lock();
+        lists.former.remove(&receiver.id);
+        if lists.remove(receiver.id).is_some() && lists.len() == 0 {
+            self.unlock_and_wake_writers(lists);
         }
     }
-}
-
-/// Releases the lock after the members have changed, and wakes the outboxes that wait for a free slot at any member.
-fn unlock_and_wake_outboxes(lists: Guard<'_, MemberLists>) {
-    let parkers: SmallVec<[_; 4]> = lists.outbox_parkers.iter().filter_map(Weak::upgrade).collect();
-    drop(lists);
-    // Pairs with the barrier of an outbox that waits: it sees the generation, or this sees it parked.
-    fence!("group.tell.fence", SeqCst);
-    parkers.iter().for_each(|parker| parker.wake());
 }

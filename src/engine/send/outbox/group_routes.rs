@@ -15,19 +15,18 @@
 //! lanes to the members of a group have the same parker, so each member can wake the outbox.
 
 use std::collections::VecDeque;
-use std::hint::select_unpredictable;
 use std::ops::Range;
 use std::task::{Poll, ready};
 
 use super::Outbox;
 use super::any_box::AnyBox;
-use super::key_hash::{begin_mix, finish_mix, mix};
+use super::key_hash::{begin_mix, heaviest, mix};
 use super::target::{GroupTarget, Recipients, Target, TargetEntry, TargetLane, find_lane};
 use super::target_writer::{FreeEntry, Refusal, SendWaits, TargetWriter};
 use crate::engine::board::NewWriter;
 use crate::engine::driver::{Backpressure, Condition, Form, Policy, Unfinished};
 use crate::engine::error::{AddressError, Reason};
-use crate::engine::lane::{Lane, LaneState, Producer};
+use crate::engine::lane::{Lane, LaneState};
 use crate::engine::receive::Endpoint;
 use crate::engine::send::group::Group;
 use crate::engine::send::lane_protocol::detect_close;
@@ -67,6 +66,8 @@ pub(super) struct GroupRoutes<T: Send + 'static> {
     /// The group's generation to which `members` belongs. `None` if the members must be read again.
     generation: Option<u64>,
     members: Vec<MemberRoute<T>>,
+    /// Each member's part in the hash that is its weight for a key.
+    seeds: Vec<u64>,
     /// The index of the member whose turn is next.
     next: usize,
     /// The lane to all members, once it was opened.
@@ -77,8 +78,6 @@ pub(super) struct GroupRoutes<T: Send + 'static> {
 
 struct MemberRoute<T> {
     endpoint: Arc<Endpoint>,
-    /// The member's part in the hash that is its weight for a key, after [`begin_mix`].
-    seed: u64,
     lane: Arc<LaneState>,
     /// The head of the lane, if the lane was full when the outbox last looked at it in turn.
     full_at: Option<u64>,
@@ -101,7 +100,15 @@ impl<T: Send + 'static> GroupRoutes<T> {
         let parker = Arc::default();
         group.state.wake_on_change(&parker);
         let group = group.clone();
-        Self { group, generation: None, members: Vec::new(), next: 0, to_all: None, parker }
+        Self {
+            group,
+            generation: None,
+            members: Vec::new(),
+            seeds: Vec::new(),
+            next: 0,
+            to_all: None,
+            parker,
+        }
     }
 
     /// Returns the members that a selection allows, in order, as indices modulo the number of members. There must be
@@ -111,12 +118,7 @@ impl<T: Send + 'static> GroupRoutes<T> {
         let count = self.members.len();
         match selection {
             Selection::Key(key) => {
-                let key = begin_mix(key);
-                let weights = self.members.iter().map(|member| finish_mix(key ^ member.seed));
-                // Without a branch, which the processor could not predict.
-                let (greatest, _) = weights
-                    .enumerate()
-                    .fold((0, 0), |best, next| select_unpredictable(next.1 >= best.1, next, best));
+                let greatest = heaviest(key, &self.seeds);
                 greatest..greatest + 1
             }
             Selection::Next => {
@@ -353,15 +355,9 @@ impl Outbox {
         let (log, parker) = (self.log.clone(), self.log.state().parker().clone());
         let lane = Lane::broadcast(to.capacity(), parker, Some(log.clone()));
         let state = lane.state().clone();
-        to.state.add_lane(lane.clone(), NewWriter::Target { log, index, lane: state });
-        let closing = self.shard.global.closing.clone();
-        let mut producer = Producer::new(lane, closing).prefaulted_if(to.state.spec.prefaults);
-        if self.shard.is_closing() || to.state.is_closed() {
-            // The closing engine, or the group's owner, may have missed the lane on the group's list.
-            producer.close();
-        }
+        let producer = to.state.add_lane(lane, NewWriter::Target { log, index, lane: state });
         let lane = TargetLane { producer, to: Recipients::Group(to) };
-        let target = self.insert_target(index, lane, true);
+        let target = self.insert_target(index, lane);
         self.routes(group)?.to_all = Some(target);
         Ok(target)
     }
@@ -424,6 +420,7 @@ impl Outbox {
 
         let mut known = VecDeque::from(std::mem::take(&mut routes.members));
         let mut members = Vec::with_capacity(current.len());
+        let mut seeds = Vec::with_capacity(current.len());
         let mut result = Ok(());
         for (id, options, endpoint) in &current {
             // Both lists have the order of joining. So a known member is at the front, behind those that have left.
@@ -436,7 +433,7 @@ impl Outbox {
             });
             let target = match index.and_then(|index| known.remove(index)) {
                 Some(member) => member.target,
-                None => match self.open_lane(endpoint, parker.clone(), true) {
+                None => match self.open_lane(endpoint, parker.clone()) {
                     Ok(target) => target,
                     Err(AddressError::TooMany) => {
                         result = Err(Reason::TooMany);
@@ -447,9 +444,9 @@ impl Outbox {
                 },
             };
             // A receiver that has left and joined again can have another id, and so another seed.
+            seeds.push(begin_mix(mix(*id)));
             members.push(MemberRoute {
                 endpoint: endpoint.clone(),
-                seed: begin_mix(mix(*id)),
                 lane: self.targets[usize::from(target.index)].state().clone(),
                 full_at: None,
                 gets_keys: options.gets_keys,
@@ -459,7 +456,8 @@ impl Outbox {
         for member in known {
             self.remove(member.target);
         }
-        self.routes(group)?.members = members;
+        let routes = self.routes(group)?;
+        (routes.members, routes.seeds) = (members, seeds);
         result
     }
 }

@@ -3,6 +3,7 @@
 //! It is also the same on each machine, as far as the key's [`Hash`] implementation is.
 
 use std::hash::{Hash, Hasher};
+use std::hint::{cold_path, select_unpredictable};
 
 use fnv::FnvHasher;
 
@@ -63,14 +64,58 @@ pub(super) fn begin_mix(word: u64) -> u64 {
 
 /// The other steps of [`mix`].
 #[inline]
-pub(super) fn finish_mix(word: u64) -> u64 {
-    let word = begin_mix(word.wrapping_mul(0xff51_afd7_ed55_8ccd));
-    begin_mix(word.wrapping_mul(0xc4ce_b9fe_1a85_ec53))
+fn finish_mix(word: u64) -> u64 {
+    begin_mix(multiply(word))
+}
+
+/// Those steps without the last one, which leaves the upper 33 bits as they are.
+#[inline]
+fn multiply(word: u64) -> u64 {
+    begin_mix(word.wrapping_mul(0xff51_afd7_ed55_8ccd)).wrapping_mul(0xc4ce_b9fe_1a85_ec53)
+}
+
+/// From so many members on, a new greatest weight is rare enough for a branch.
+const BRANCH_MIN: usize = 64;
+
+/// Returns the index of the member with the greatest weight for a key: the last of equal ones. Each has a seed, after
+/// [`begin_mix`].
+#[inline(always)]
+pub(super) fn heaviest(key: u64, seeds: &[u64]) -> usize {
+    let key = begin_mix(key);
+    let (first, rest) = seeds.split_at(seeds.len().min(BRANCH_MIN));
+    let weights = first.iter().map(|seed| finish_mix(key ^ seed)).enumerate();
+    let (mut heaviest, mut greatest) =
+        weights.fold((0, 0), |best, next| select_unpredictable(next.1 >= best.1, next, best));
+
+    let mut upper_bits = greatest >> 31 << 31;
+    for (index, seed) in rest.iter().enumerate() {
+        let product = multiply(key ^ seed);
+        if product >= upper_bits {
+            cold_path();
+            if begin_mix(product) >= greatest {
+                (heaviest, greatest, upper_bits) =
+                    (BRANCH_MIN + index, begin_mix(product), product >> 31 << 31);
+            }
+        }
+    }
+    heaviest
 }
 
 #[cfg(test)]
 mod tests {
     use super::hash;
+
+    #[test]
+    fn the_last_of_the_greatest_weights_wins() {
+        for (members, key) in
+            [1, 5, 64, 65, 1001].into_iter().flat_map(|it| (0..300).map(move |key| (it, key)))
+        {
+            let ids = Vec::from_iter((0..members).map(|id| super::mix(id % 700)));
+            let seeds = Vec::from_iter(ids.iter().map(|&id| super::begin_mix(id)));
+            let plainly = (0..ids.len()).max_by_key(|&index| super::mix(key ^ ids[index]));
+            assert_eq!(Some(super::heaviest(key, &seeds)), plainly);
+        }
+    }
 
     /// Another hash would move keys to other members when a program is updated.
     #[test]

@@ -109,30 +109,17 @@ pub(super) struct TargetEntry {
     end_lane: fn(&mut AnyBox),
     /// The target was removed. The entry is free when the dispatcher has released the lane.
     pub(super) is_removed: bool,
-    /// The lane belongs to a group target, so the user has no [`Target`] for it.
-    is_of_group: bool,
 }
 
 impl TargetEntry {
-    pub(super) fn new<T: Send + 'static>(lane: TargetLane<T>, is_of_group: bool) -> Self {
+    pub(super) fn new<T: Send + 'static>(lane: TargetLane<T>) -> Self {
         Self {
             id: unique_id(),
             state: lane.producer.lane().state().clone(),
             lane: AnyBox::new(lane),
             end_lane: |lane| lane.get_mut().into_iter().for_each(TargetLane::<T>::end),
             is_removed: false,
-            is_of_group,
         }
-    }
-
-    /// Returns the lane, if the user has a target for it that leads to this receiver.
-    pub(super) fn lane_to<T: Send + 'static>(
-        &mut self,
-        receiver: &Arc<Endpoint>,
-    ) -> Option<&TargetLane<T>> {
-        let lane: &TargetLane<T> = self.lane.get_mut()?;
-        let Recipients::Receiver { endpoint, .. } = &lane.to else { return None };
-        (!self.is_removed && !self.is_of_group && Arc::ptr_eq(endpoint, receiver)).then_some(lane)
     }
 
     pub(super) fn state(&self) -> &Arc<LaneState> {
@@ -182,11 +169,7 @@ impl<T: Send + 'static> TargetLane<T> {
             Recipients::Receiver { endpoint, key, .. } => {
                 endpoint.end_lane(&mut self.producer, *key);
             }
-            Recipients::Group(group) => {
-                // Before the end is published, so that the dispatcher knows a member that joins before it sees the end.
-                group.state.remove_lane(self.producer.lane().state(), self.producer.tail() > 0);
-                self.producer.end();
-            }
+            Recipients::Group(group) => group.state.end_lane(&mut self.producer),
         }
     }
 

@@ -197,12 +197,9 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
     #[cold]
     fn finish_publish(&mut self, flags: u32, count: usize) -> Vec<T> {
         let flags = flags | self.lane.producer.state().complete_flags(flags);
-        // For a parked receiver a step is enough, and the flag stays for its next park. Otherwise a pass clears it.
-        if flags & NEEDS_PASS != 0
-            && !(self.lane.is_receiver_parked() && self.shard.step_as_writer(self.log.state()))
-        {
+        if flags & NEEDS_PASS != 0 && !self.step() {
             // For the log, since the dispatcher polls that, and not the lanes of an outbox.
-            self.shard.notify_dispatcher(self.log.state());
+            self.shard.notify_dispatcher(self.log.state(), self.lane.producer.state());
         }
         if flags & (REVOKED | SUSPENDED) != 0 {
             self.log.state().wait_until_resumed();
@@ -216,9 +213,18 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
             finish_publish(self.shard, &mut self.lane.producer, flags & !NEEDS_PASS, count);
         if !returned.is_empty() && self.shard.is_sharded() {
             // The log keeps the entries of these values. A pass skips them, but a sweep would reserve numbers for them.
-            self.shard.notify_dispatcher(self.log.state());
+            self.shard.notify_dispatcher(self.log.state(), self.lane.producer.state());
         }
         returned
+    }
+
+    /// Runs a step in place of the pass that a flag asks for, if that is enough. The lane keeps its flag.
+    fn step(&self) -> bool {
+        let (log, lane) = (self.log.state(), self.lane.producer.state());
+        // Only a pass clears the flag of the log, and serves the waiters for the clock that have set it.
+        !log.needs_pass()
+            && (lane.is_of_group() || self.lane.is_receiver_parked())
+            && self.shard.step_as_writer(log, lane)
     }
 
     /// The outbox was fenced at the position `end` of its log: takes back the values after that.

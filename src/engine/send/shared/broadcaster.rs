@@ -339,6 +339,13 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
         self.lane.queue.with_writer(|writer| Slowest::of(writer, self.group()))
     }
 
+    /// Drops the messages that all members have read, without waiting for [further sends](Broadcaster#memory).
+    ///
+    /// A message without a sequence number stays. Only the panic hook hears of a destructor that panics.
+    pub fn reclaim(&self) {
+        self.lane.queue.reclaim();
+    }
+
     /// Returns the group, to which receivers can subscribe.
     pub fn group(&self) -> &Group<T> {
         self.lane.to()

@@ -162,7 +162,8 @@ impl<T: Send + 'static> QueueState<T> {
     /// Whether so many slots are available. Reads how far the receivers have come only if it seems not so.
     #[inline(always)]
     fn has_slots(&mut self, slots: u64) -> bool {
-        self.available() >= slots || {
+        let is_known = |it: &Producer<T>| !it.is_look_due(self.reserved + slots);
+        self.producer().is_some_and(is_known) || {
             if let Some(owner) = &mut self.owner {
                 owner.writer_mut().producer.find_free_slot_locked(self.reserved, &mut self.old);
             }
@@ -184,12 +185,20 @@ impl<T: Send + 'static> QueueState<T> {
         }
     }
 
-    /// Writes a value into the lane, publishes it, and returns the lane's flags. Returns the value if no slot is known
-    /// to be free.
+    /// Writes a value into the lane, publishes it, and returns the lane's flags. Returns the value if the
+    /// producer has to look first.
     #[inline(always)]
-    pub(super) fn publish(&mut self, value: T) -> Result<u32, T> {
+    pub(super) fn publish_if_known_free(&mut self, value: T) -> Result<u32, T> {
         let Some(Writer { producer, .. }) = self.writer() else { return Err(value) };
         producer.push_if_known_free(value)?;
+        Ok(producer.publish())
+    }
+
+    /// Writes a value into a slot that is known to be free, publishes it, and returns the lane's flags. Returns the value
+    /// if the lane is closed.
+    pub(super) fn publish(&mut self, value: T) -> Result<u32, T> {
+        let Some(Writer { producer, .. }) = self.writer() else { return Err(value) };
+        producer.push_if_open(value)?;
         Ok(producer.publish())
     }
 
@@ -199,7 +208,7 @@ impl<T: Send + 'static> QueueState<T> {
     pub(super) fn publish_and_stamp(&mut self, value: T) -> Result<Stamped, T> {
         let is_next = self.admits(1) && self.waiting_permits == 0 && !self.detect_close();
         let Some(writer) = self.writer().filter(|_| is_next) else { return Err(value) };
-        writer.producer.push_if_known_free(value)?;
+        writer.producer.push_if_open(value)?;
         let stamped = writer.publish_and_stamp();
         if stamped.seq.is_none() {
             self.awaits_seq = Some(self.next_call(true));

@@ -105,7 +105,8 @@ impl<T: Send + 'static> SharedQueue<T> {
     #[inline(always)]
     pub(super) fn submit(self: &Arc<Self>, value: T) -> Submitted<T> {
         let mut state = self.lock();
-        match if state.is_plainly_idle() { state.publish(value) } else { Err(value) } {
+        match if state.is_plainly_idle() { state.publish_if_known_free(value) } else { Err(value) }
+        {
             Ok(flags) => self.finish_send(state, flags).into(),
             Err(value) => self.look_and_submit(state, value, false),
         }
@@ -169,9 +170,37 @@ impl<T: Send + 'static> SharedQueue<T> {
             if state.old.is_empty() {
                 return state;
             }
-            unlock_and_drop_old(state);
-            state = self.lock();
+            state = self.drop_old(state);
         }
+    }
+
+    /// Drops the old messages of a broadcaster while the lock is released. Their list keeps its memory.
+    #[cold]
+    fn drop_old<'a>(self: &'a Arc<Self>, mut state: Locked<'a, T>) -> Locked<'a, T> {
+        let mut old = mem::take(&mut state.old);
+        drop(state);
+        old.drain(..).for_each(|value| drop_catching(value, &mut None));
+        state = self.lock();
+        if state.old.is_empty() {
+            state.old = old;
+        }
+        state
+    }
+
+    #[inline]
+    fn unlock_and_drop_old(self: &Arc<Self>, state: Locked<'_, T>) {
+        if !state.old.is_empty() {
+            self.drop_old(state);
+        }
+    }
+
+    /// Drops the broadcasts that all members have read.
+    pub(super) fn reclaim(self: &Arc<Self>) {
+        let mut state = self.lock();
+        if let QueueState { owner: Some(owner), old, .. } = &mut *state {
+            owner.writer_mut().producer.reclaim(Some(old));
+        }
+        self.unlock_and_drop_old(state);
     }
 
     /// Adds a call to the queue, and releases the lock.
@@ -195,7 +224,8 @@ impl<T: Send + 'static> SharedQueue<T> {
     #[inline]
     pub(super) fn try_send(self: &Arc<Self>, value: T) -> Result<(), TrySendError<T>> {
         let mut state = self.lock();
-        match if state.is_plainly_idle() { state.publish(value) } else { Err(value) } {
+        match if state.is_plainly_idle() { state.publish_if_known_free(value) } else { Err(value) }
+        {
             Ok(flags) => self.finish_send(state, flags).map_err(TrySendError::from),
             Err(value) => self.look_and_try_send(state, value),
         }
@@ -304,10 +334,6 @@ impl<T: Send + 'static> SharedQueue<T> {
                     self.lane.announce_seq_wait();
                     false
                 }
-                // Only a member that makes the lane full wakes a broadcaster. Permits count for that.
-                _ if policy == Policy::free_slots(false) => {
-                    self.lane.announce_slot_wait(self.lane.published().0 + state.reserved)
-                }
                 _ => self.lane.announce_slot_wait(self.lane.published().0),
             };
             // The threads that free slots or assign numbers see the waker, or the next look finds what they have done.
@@ -367,7 +393,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         let mut state = self.lock();
         let waker = state.waker_of(place.number).and_then(Option::take);
         let result = end(&mut state, place.number);
-        unlock_and_drop_old(state);
+        self.unlock_and_drop_old(state);
         drop(waker);
         result
     }
@@ -402,7 +428,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         let mut state = self.lock();
         if !state.awaits_seq(place.number) {
             let outcome = state.take_outcome(place.number);
-            unlock_and_drop_old(state);
+            self.unlock_and_drop_old(state);
             return outcome;
         }
         // In a closed engine, it is decided at once.
@@ -433,15 +459,6 @@ impl<T> From<Result<(), SendError<T>>> for Submitted<T> {
     #[inline(always)]
     fn from(result: Result<(), SendError<T>>) -> Self {
         result.map_or_else(Self::Refused, |()| Self::Sent(None))
-    }
-}
-
-#[inline]
-fn unlock_and_drop_old<T: Send + 'static>(mut state: Locked<'_, T>) {
-    if !state.old.is_empty() {
-        let old = mem::take(&mut state.old);
-        drop(state);
-        drop_all_catching(old);
     }
 }
 

@@ -1,26 +1,24 @@
 //! The write end of a lane.
 //!
-//! A sender pushes messages into free slots, and then publishes them together by one store of the tail. The producer
-//! keeps a copy of the receiver's head, as the limit up to which it may write. It reads the head again only when the
-//! lane seems full.
+//! A sender pushes messages into free slots, and then publishes them together by one store of the tail. The producer keeps a copy of the receiver's head, as the limit up to which it may write. [`free_slots`] says when
+//! it reads the head again.
 //!
 //! If the lane is closed, the producer takes back the messages that nothing will deliver (`take_back…`). These methods
 //! first move the published index, and then move the messages out. Nothing in between can panic, so no message is
 //! dropped twice.
 
-use std::mem::needs_drop;
+mod free_slots;
+
 use std::ops::Range;
 
+use super::backlog::{Cursor, GroupLane};
 use super::close::ClosingFlag;
 use super::drain::UnreadMessages;
 use super::keys::Keys;
 use super::ring::{Lane, LaneRef};
 use super::state::LaneState;
-use super::subscriber::{CursorCache, SubscriberCursor};
-use crate::sync::{Arc, Local, PAGE_LEN, UnsafeCell, drop_catching, resume_panic};
-
-/// A producer that [prefaults](Producer::prefaulted_if) has memory for so many subscribers.
-const SUBSCRIBERS_RESERVED: usize = 64;
+use crate::sync::{Arc, Local};
+use free_slots::GroupEnd;
 
 /// The write end of a lane. What each message needs stands together, at the end.
 #[repr(C)]
@@ -30,28 +28,45 @@ pub(crate) struct Producer<T> {
     /// Nothing more can be sent, and it is decided what becomes of the messages in the lane.
     is_closed: bool,
     /// None unless the lane is that of a broadcaster.
-    cursors: Option<Box<CursorCache>>,
+    group: Option<Box<GroupEnd>>,
+    capacity: u64,
+    /// The position at which the current ring began.
+    ring_start: u64,
     closing: ClosingFlag,
     lane: LaneRef<T>,
     /// The next position to write. Ahead of the published tail between `push` and `publish`.
     tail: u64,
     /// Positions below are free. An old value is too low, never too high.
     limit: u64,
+    /// Positions below can be written without a look at the head. At most `limit`.
+    look_at: u64,
 }
 
 impl<T> Producer<T> {
     /// Makes the write end. The component that has made the lane calls this at most once.
     pub(crate) fn new(lane: Arc<Lane<T>>, closing: ClosingFlag) -> Self {
-        let cursors = lane.subscribers.is_some().then(Box::default);
         Self {
+            capacity: lane.capacity as u64,
+            ring_start: 0,
+            look_at: 0,
             lane: LaneRef::new(lane),
             tail: 0,
             limit: 0,
             returned: 0,
             is_closed: false,
-            cursors,
+            group: None,
             closing,
         }
+    }
+
+    /// Makes this the write end of a group's lane.
+    pub(crate) fn in_group(self, lane: GroupLane) -> Self {
+        Self { group: Some(Box::new(GroupEnd::new(lane))), ..self }
+    }
+
+    /// Returns the lane's place in its group.
+    pub(crate) fn group_lane(&self) -> Option<&GroupLane> {
+        self.group.as_ref().map(|group| &group.lane)
     }
 
     pub(crate) fn lane(&self) -> &Arc<Lane<T>> {
@@ -66,7 +81,7 @@ impl<T> Producer<T> {
     /// Returns how many messages the lane can hold.
     #[inline]
     pub(crate) fn capacity(&self) -> u64 {
-        self.lane.slot_count()
+        self.capacity
     }
 
     /// Returns how many messages were pushed since the lane began.
@@ -81,30 +96,44 @@ impl<T> Producer<T> {
 
     /// Sets the hash of the next message's key.
     pub(crate) fn set_key(&self, key: Option<u64>) {
+        self.group_lane().inspect(|lane| lane.note_key());
         self.state().keys.get_or_init(|| Keys::new(self.lane.capacity)).set(self.tail, key);
     }
 
     /// Writes a message, which stays invisible until [`publish`](Self::publish). Returns it if the lane is full.
     #[inline]
     pub(crate) fn push(&mut self, value: T) -> Result<(), T> {
-        if self.has_free_slot() { self.push_admitted(value) } else { Err(value) }
+        if self.has_free_slot() { self.write(value) } else { Err(value) }
     }
 
     /// [Pushes](Self::push) a message if that takes no look at the receiver's head, and the engine is open.
     #[inline(always)]
     pub(crate) fn push_if_known_free(&mut self, value: T) -> Result<(), T> {
-        if self.closing.is_set() { Err(value) } else { self.push_admitted(value) }
+        if self.closing.is_set() || self.is_unheard() { Err(value) } else { self.write(value) }
     }
 
     /// [Pushes](Self::push) a message into a slot that is known to be free. The caller has found the engine open.
     #[inline(always)]
     pub(crate) fn push_admitted(&mut self, value: T) -> Result<(), T> {
+        if self.tail >= self.look_at && self.tail < self.limit {
+            self.read_head();
+        }
+        self.write(value)
+    }
+
+    /// [Pushes](Self::push_admitted) a message into a slot that is known to be free, if the engine is open.
+    pub(crate) fn push_if_open(&mut self, value: T) -> Result<(), T> {
+        if self.closing.is_set() { Err(value) } else { self.push_admitted(value) }
+    }
+
+    #[inline(always)]
+    fn write(&mut self, value: T) -> Result<(), T> {
         let tail = self.tail;
-        if tail >= self.limit {
+        if tail >= self.look_at {
             return Err(value);
         }
         self.lane.slot(tail).with_mut(|slot| {
-            // SAFETY: tail < limit ≤ head + capacity, so this slot holds no message (I1, I3) and belongs to the
+            // SAFETY: below `look_at`, the slots of the current ring hold no message (I1, I3), and belong to the
             // producer. There is one producer, borrowed mutably.
             unsafe { (*slot).write(value) };
         });
@@ -116,129 +145,32 @@ impl<T> Producer<T> {
     /// iterator has ended.
     #[inline(always)]
     pub(crate) fn fill(&mut self, values: &mut impl Iterator<Item = T>, max: u64) -> bool {
-        // The iterator may have ended, so no subscriber has to skip yet.
-        if !self.may_push() && !self.prepare_and_read_head(None) {
+        // The iterator may have ended, so no member has to skip yet.
+        if !self.may_push() && !self.look_without_skip() {
             return false;
         }
-        let end = self.limit.min(self.tail.saturating_add(max));
-        let mut tail = Local::of(&mut self.tail);
-        while tail.value < end {
-            for slot in self.lane.span(tail.value, end - tail.value) {
-                let Some(value) = values.next() else { return true };
-                // SAFETY: as in `push_admitted`: the span ends at the limit or before it.
-                slot.with_mut(|slot| unsafe { slot.cast::<T>().write(value) });
-                tail.value += 1;
+        let last = self.limit.min(self.tail.saturating_add(max));
+        loop {
+            let (end, mut tail) = (last.min(self.look_at), Local::of(&mut self.tail));
+            while tail.value < end {
+                for slot in self.lane.span(tail.value, end - tail.value) {
+                    let Some(value) = values.next() else { return true };
+                    // SAFETY: as in `write`: the span ends at `look_at` or before it.
+                    slot.with_mut(|slot| unsafe { slot.cast::<T>().write(value) });
+                    tail.value += 1;
+                }
+            }
+            drop(tail);
+            if end == last || !self.look_without_skip() {
+                return false;
             }
         }
-        false
     }
 
     /// Has the processor fetch the slot of the next message.
     #[inline(always)]
     pub(crate) fn prefetch(&self) {
         self.lane.prefetch(self.tail);
-    }
-
-    /// Whether there is a free slot. Reads the receiver's head only if the lane seems full.
-    #[inline]
-    pub(crate) fn has_free_slot(&mut self) -> bool {
-        self.may_push() || self.find_free_slot()
-    }
-
-    #[inline(always)]
-    fn may_push(&self) -> bool {
-        self.tail < self.limit && !self.closing.is_set()
-    }
-
-    /// Reads how far the receiver has come. Returns whether there is a free slot.
-    #[cold]
-    pub(crate) fn find_free_slot(&mut self) -> bool {
-        if self.limit == 0 || self.cursors.is_some() || self.closing.is_set() {
-            return self.prepare_and_read_head(None)
-                || self.skip_older_half() && self.prepare_and_read_head(None);
-        }
-        self.read_head()
-    }
-
-    /// [Reads](Self::find_free_slot) how far the receivers have come, for a caller that holds a lock. The messages that
-    /// all subscribers have passed go to `old`, since their destructors are user code. A lane whose free slots are all
-    /// `reserved` counts as full.
-    pub(crate) fn find_free_slot_locked(&mut self, reserved: u64, old: &mut Vec<T>) {
-        if self.cursors.is_none() {
-            self.find_free_slot();
-            return;
-        }
-        self.prepare_and_read_head(Some(old));
-        if self.free_slots() <= reserved && self.skip_older_half() {
-            self.prepare_and_read_head(Some(old));
-        }
-    }
-
-    #[inline(always)]
-    fn read_head(&mut self) -> bool {
-        self.state().waits().withdraw_slot_wait(self.tail);
-        self.limit = self.state().head() + self.capacity();
-        self.tail < self.limit
-    }
-
-    /// Allocates the slots before the first message, and reclaims those that all subscribers have passed. A closed
-    /// producer comes here, too: its limit is 0.
-    #[inline(never)]
-    fn prepare_and_read_head(&mut self, old: Option<&mut Vec<T>>) -> bool {
-        if self.is_closed || self.closing.is_set() {
-            self.close();
-            return false;
-        }
-        if self.limit == 0 {
-            self.allocate();
-            self.lane.find_slots();
-        }
-        self.reclaim(old);
-        self.read_head()
-    }
-
-    /// Has the skipping subscribers lose the older half of a full lane, as far as that frees slots. False if it frees
-    /// none.
-    ///
-    /// Those messages need their numbers first, or the subscriber would report the one loss as two gaps.
-    fn skip_older_half(&self) -> bool {
-        let Some(cursors) =
-            self.cursors.as_ref().filter(|_| !self.is_closed && !self.state().is_closed())
-        else {
-            return false;
-        };
-        // The tail is below the limit if permits have the last slots.
-        let (oldest, middle) = (self.known_head(), self.tail.min(self.limit - self.capacity() / 2));
-        let skip_to = cursors.skippable_up_to(middle);
-        skip_to > oldest
-            && self.state().assigned() >= middle
-            && cursors.skip_behind(oldest, skip_to)
-    }
-
-    /// Allocates the slots of a new lane, and writes to each of their pages, so that no message has to.
-    pub(crate) fn prefaulted_if(mut self, is_wanted: bool) -> Self {
-        if is_wanted {
-            self.prefault();
-        }
-        self
-    }
-
-    fn prefault(&mut self) {
-        assert!(self.tail == 0, "the lane has had a message");
-        if let Some(cursors) = &mut self.cursors {
-            cursors.reserve(SUBSCRIBERS_RESERVED);
-        }
-        if !self.has_free_slot() {
-            return;
-        }
-        for slot in self.lane.span(0, self.capacity()) {
-            for offset in (0..size_of::<T>()).step_by(PAGE_LEN) {
-                // SAFETY: the byte lies within a slot, which holds no message (I1), and belongs to the producer.
-                slot.with_mut(|slot| unsafe {
-                    slot.cast::<u8>().wrapping_add(offset).write_volatile(0);
-                });
-            }
-        }
     }
 
     /// Returns how many slots are free, as far as the producer knows.
@@ -256,51 +188,15 @@ impl<T> Producer<T> {
     /// Whether a pass can free slots: in the lane of a broadcaster, a slot is free after its message has its sequence
     /// number.
     pub(crate) fn needs_pass(&self) -> bool {
-        let Some(subscribers) = &self.lane.subscribers else { return false };
-        self.state().assigned() < self.tail || subscribers.is_any_joining()
+        self.group.is_some() && self.state().assigned() < self.tail
     }
 
-    fn allocate(&self) {
-        let slots = UnsafeCell::uninit_slice(self.lane.capacity());
-        self.lane().slots.with_mut(|empty| {
-            // SAFETY: nothing was published yet (limit is 0 only before the first message), so no consumer has a run,
-            // and none reads `slots`. There is one producer, borrowed by its only owner.
-            unsafe { *empty = slots };
-        });
+    /// Returns the member that is furthest behind, and its head.
+    pub(crate) fn slowest(&self) -> Option<(Arc<Cursor>, u64)> {
+        self.group_lane()?.slowest()
     }
 
-    /// Drops the messages that every subscriber has passed, in the lane of a broadcaster. With `old`, moves them there.
-    pub(crate) fn reclaim(&mut self, old: Option<&mut Vec<T>>) {
-        let (Some(subscribers), Some(cursors)) = (&self.lane.subscribers, &mut self.cursors) else {
-            return;
-        };
-        let head = self.lane.state().head();
-        let free = subscribers.free_up_to(self.lane.state(), cursors);
-        if free <= head {
-            return;
-        }
-        // First the head, then the destructors: after a panic, no message is dropped twice.
-        self.state().set_head_as_sender(free);
-        if !needs_drop::<T>() {
-            return;
-        }
-        // SAFETY: the slot holds a message (I1) that has its sequence number, and that every subscriber has passed or
-        // will never read (I4). So it belongs to the only producer. The head has just been moved past it.
-        let messages = (head..free).map(|position| unsafe { self.lane.read_exclusive(position) });
-        let mut panic = None;
-        match old {
-            Some(old) => old.extend(messages),
-            None => messages.for_each(|message| drop_catching(message, &mut panic)),
-        }
-        resume_panic(panic);
-    }
-
-    /// Returns the subscriber that is furthest behind, and its head.
-    pub(crate) fn slowest(&self) -> Option<(Arc<SubscriberCursor>, u64)> {
-        self.lane.subscribers.as_ref()?.slowest()
-    }
-
-    /// Returns how many messages the slowest subscriber has yet to read.
+    /// Returns how many messages the slowest member has yet to read.
     pub(crate) fn max_lag(&self) -> u64 {
         self.slowest().map_or(0, |(_, head)| self.tail.saturating_sub(head))
     }
@@ -413,7 +309,7 @@ impl<T> Producer<T> {
     /// Refuses every further message.
     pub(crate) fn close(&mut self) {
         self.is_closed = true;
-        self.limit = 0;
+        (self.limit, self.look_at) = (0, 0);
     }
 
     /// Whether the producer refuses every message.

@@ -1,0 +1,300 @@
+//! How the lanes of a group come and go.
+//!
+//! A lane ends in two steps, in either order: its writer is *dropped*, and the dispatcher *releases* it. The backlog
+//! owns its slots until the last member has passed its messages ([`calls`](super::calls)). For skipping members it keeps
+//! only the newest messages of all released lanes, as many as one lane holds.
+
+use super::calls::Released;
+use super::spans::Spans;
+use super::{Call, GroupBacklog, Inboxes, NO_INDEX, State};
+use crate::engine::lane::ring::{AnyLane, Lane, Slot};
+use crate::engine::lane::state::LaneState;
+use crate::engine::lane::target_log::TargetLog;
+use crate::engine::wait::Parker;
+use crate::sync::{Arc, is_sparse, shrink_list, shrink_table};
+
+/// Each expired lane pays for a look at so many members. So in a large group, several lanes are freed together.
+const MEMBERS_PER_EXPIRED_LANE: usize = 16;
+
+/// Names a lane of a group, for its writer and for the dispatcher.
+#[derive(Clone)]
+pub(crate) struct GroupLane {
+    pub(crate) backlog: Arc<GroupBacklog>,
+    pub(super) id: usize,
+}
+
+/// A lane without its messages.
+#[derive(Clone)]
+pub(crate) struct LaneSource {
+    pub(crate) state: Arc<LaneState>,
+    /// If the lane belongs to an outbox.
+    pub(crate) target_log: Option<Arc<TargetLog>>,
+}
+
+impl LaneSource {
+    pub(crate) fn of(lane: &dyn AnyLane) -> Self {
+        Self { state: lane.state().clone(), target_log: lane.target_log().cloned() }
+    }
+}
+
+/// A lane, as the lock protects it.
+pub(super) struct LaneEntry {
+    pub(super) spans: Spans,
+    pub(super) source: LaneSource,
+    /// None when no member can read a message of the lane any more.
+    pub(super) slots: Option<Arc<dyn AnyLane>>,
+    /// Tells the lane from an earlier one with the same id.
+    pub(super) serial: u64,
+    /// Skipping members read nothing below this index, since the expiry with this serial number.
+    pub(super) expired_to: u64,
+    pub(super) expired_at: u64,
+    /// The member for which the lane waits.
+    pub(super) call: Option<Call>,
+    /// The position of the slot for which the writer has last parked.
+    pub(super) awaited_slot: u64,
+    pub(super) is_streaming: bool,
+    /// The position at which that has last changed.
+    pub(super) changed_at: u64,
+    pub(super) was_last_stream_long: bool,
+    /// Its messages have destructors, and the writer drops them early.
+    pub(super) drops_early: bool,
+    pub(super) is_dropped: bool,
+    pub(super) is_released: bool,
+}
+
+impl LaneEntry {
+    pub(super) fn is_live(&self) -> bool {
+        !(self.is_dropped || self.is_released)
+    }
+
+    /// Whether the lane has a message for the members that is not handed out.
+    pub(super) fn is_behind(&self) -> bool {
+        !self.is_released
+            && self.slots.is_some()
+            && self.source.state.published().0 > self.spans.assigned
+    }
+
+    /// Whether the lane only waits for its readers.
+    #[inline]
+    pub(super) fn has_ended(&self) -> bool {
+        self.is_dropped && self.slots.is_some() && !self.is_behind()
+    }
+}
+
+impl GroupBacklog {
+    /// Adds a lane. The group becomes a source of its members, unless it is one. Also returns whether some of them
+    /// have closed.
+    pub(crate) fn add_lane<T: Send + 'static>(
+        self: &Arc<Self>,
+        lane: &Arc<Lane<T>>,
+        prefaults: bool,
+    ) -> (GroupLane, bool) {
+        lane.state().group.get_or_init(|| self.common.clone());
+        let state = &mut *self.lock();
+        self.blank.get_or_init(|| lane.blank(self.common.clone()));
+        state.records.slot_len = size_of::<Slot<T>>() as u64;
+        let has_closed_members = state.live_lanes == 0 && self.count_as_source(state);
+        state.open_lanes += 1;
+        state.live_lanes += 1;
+        state.broadcasters += usize::from(lane.target_log().is_none());
+        state.serial += 1;
+
+        let mut spans = Spans::default();
+        spans.reserve(if state.is_preallocated { self.capacity } else { 2 * self.runs_min });
+        if state.lanes.capacity() == 0 {
+            state.lanes.reserve_exact(1);
+        }
+        let id = state.lanes.insert(LaneEntry {
+            spans,
+            source: LaneSource::of(&**lane),
+            slots: Some(lane.clone()),
+            serial: state.serial,
+            expired_to: 0,
+            expired_at: 0,
+            call: None,
+            awaited_slot: 0,
+            is_streaming: false,
+            changed_at: 0,
+            was_last_stream_long: false,
+            drops_early: std::mem::needs_drop::<T>() && !prefaults,
+            is_dropped: false,
+            is_released: false,
+        });
+        // Now, so that neither a send nor a park allocates.
+        self.reserve_records(state);
+        state.streams.reserve(state.lanes.len() - state.streams.len());
+        state.calls.reserve(state.lanes.len() - state.calls.len());
+        (GroupLane { backlog: self.clone(), id }, has_closed_members)
+    }
+
+    /// A receiver that has closed stays closed, so it gets nothing of the new lane. True if there is such a one.
+    fn count_as_source(&self, state: &mut State) -> bool {
+        let mut closed = Vec::new();
+        for (id, member) in
+            state.members.iter_mut().filter(|(_, it)| !it.has_left() && !it.is_counted)
+        {
+            member.is_counted = member.inbox.add_source();
+            closed.extend((!member.is_counted).then_some(id));
+        }
+        closed.iter().for_each(|&id| self.set_end(state, id));
+        !closed.is_empty()
+    }
+
+    /// Returns the lanes that have their writers.
+    pub(crate) fn lanes(&self) -> Vec<Arc<dyn AnyLane>> {
+        let state = self.lock();
+        state
+            .lanes
+            .iter()
+            .filter(|(_, lane)| !lane.is_dropped)
+            .filter_map(|(_, lane)| lane.slots.clone())
+            .collect()
+    }
+
+    /// Returns where the writers wait.
+    pub(crate) fn parkers(&self) -> Vec<Arc<Parker>> {
+        self.lock().lanes.iter().map(|(_, lane)| lane.source.state.parker().clone()).collect()
+    }
+
+    /// Returns how many lanes can get further messages, without those of outboxes.
+    pub(crate) fn broadcasters(&self) -> usize {
+        self.lock().broadcasters
+    }
+
+    /// Whether a lane keeps all members open.
+    pub(crate) fn has_live_lane(&self) -> bool {
+        self.lock().live_lanes > 0
+    }
+
+    /// Takes the lanes that passes have freed. The caller drops the result where it holds no lock.
+    pub(crate) fn take_garbage(&self) -> Released {
+        Released::of(&mut self.lock())
+    }
+
+    /// Adds the messages of a released lane to those that skipping members keep, and expires the oldest ones.
+    fn expire_oldest(&self, state: &mut State, id: usize) {
+        state.serial += 1;
+        let (State { lanes, newest, expired, serial, .. }, mut lost_below) = (&mut *state, 0);
+        lanes[id].spans.iter().for_each(|indexes| newest.add(indexes.start, indexes, id));
+        newest.keep(self.capacity as u64, |&id, below| {
+            // A later lane with this id has no such old message.
+            let Some(lane) = lanes.get_mut(id).filter(|it| it.spans.first_index() < below) else {
+                return;
+            };
+            (lane.expired_to, lane.expired_at) = (below, *serial);
+            lost_below = below;
+            expired.extend(lane.spans.next_index(below).is_none().then_some(id));
+        });
+        self.announce_loss(lost_below);
+
+        if state.expired.len() * MEMBERS_PER_EXPIRED_LANE >= state.members.len() {
+            // A skipping member that rests cannot begin to read these lanes any more.
+            let may_hold = |member: &super::Member| {
+                !member.cursor.skips() || member.has_left() || member.cursor.head().1
+            };
+            let holders: Vec<_> =
+                state.members.iter().filter(|(_, it)| may_hold(it)).map(|(id, _)| id).collect();
+            while let Some(id) = state.expired.pop() {
+                let has_expired = |lane: &LaneEntry| {
+                    lane.has_ended() && lane.spans.next_index(lane.expired_to).is_none()
+                };
+                if state.lanes.get(id).is_some_and(has_expired) {
+                    self.await_readers(state, id, Some(&holders));
+                }
+            }
+        }
+    }
+}
+
+impl GroupLane {
+    /// Notes that the writer sends nothing more. With `is_final`, no pass will release the lane.
+    pub(crate) fn drop_writer(&self, is_final: bool) {
+        let state = &mut *self.backlog.lock();
+        state.end_life(self.id);
+        state.cancel_call(self.id);
+        let lane = &mut state.lanes[self.id];
+        lane.is_dropped = true;
+        lane.is_released |= is_final && !lane.source.state.is_known();
+        state.past_stalls += lane.source.state.stalls.get();
+
+        if lane.has_ended() {
+            self.backlog.await_readers(state, self.id, None);
+        } else if state.is_wanted(self.id) {
+            state.ending.insert(self.id);
+        } else {
+            state.free_lane(self.id);
+        }
+    }
+
+    /// For the dispatcher: the lane has no further run.
+    pub(crate) fn release(&self, inboxes: &mut impl Inboxes) {
+        let (state, id) = (&mut *self.backlog.lock(), self.id);
+        state.end_life(id);
+        state.unlist(id);
+        state.open_lanes -= 1;
+        if state.open_lanes == 0 {
+            state.members.iter_mut().for_each(|(_, member)| member.stop_counting(inboxes));
+        }
+
+        state.lanes[id].is_released = true;
+        state.ending.remove(&id);
+        if state.skipping > 0 {
+            self.backlog.expire_oldest(state, id);
+        }
+        if state.lanes.get(id).is_some_and(|lane| lane.has_ended() && lane.call.is_none()) {
+            self.backlog.await_readers(state, id, None);
+        }
+        state.remove_if_unused(id);
+        state.end_all_if_abandoned(inboxes);
+    }
+
+    /// Tells the members that the next message has a key.
+    pub(in crate::engine::lane) fn note_key(&self) {
+        self.backlog.has_keys.get_or_init(|| ());
+    }
+}
+
+impl State {
+    fn end_life(&mut self, id: usize) {
+        let lane = &self.lanes[id];
+        if lane.is_live() {
+            self.live_lanes -= 1;
+            self.broadcasters -= usize::from(lane.source.target_log.is_none());
+        }
+    }
+
+    /// Gives up the slots of a lane without a writer.
+    pub(super) fn free_lane(&mut self, id: usize) {
+        self.cancel_call(id);
+        self.ending.remove(&id);
+        self.lanes[id].spans.free_below(NO_INDEX);
+        self.garbage.extend(self.lanes[id].slots.take());
+        self.remove_if_unused(id);
+    }
+
+    /// Whether a member holds a message of a lane, or may get one that has no number yet.
+    fn is_wanted(&self, id: usize) -> bool {
+        let (lane, tail) = (&self.lanes[id], self.lanes[id].source.state.published().0);
+        self.members.iter().any(|(_, it)| {
+            it.follows(lane) && it.hidden_below(lane) < tail || it.hold(lane).is_some()
+        })
+    }
+
+    /// A member has gone. The pass that numbers the last messages of a lane could not drop them.
+    pub(super) fn free_unwanted_lanes(&mut self) {
+        let unwanted: Vec<_> =
+            self.ending.iter().copied().filter(|&id| !self.is_wanted(id)).collect();
+        unwanted.into_iter().for_each(|id| self.free_lane(id));
+    }
+
+    fn remove_if_unused(&mut self, id: usize) {
+        if self.lanes.get(id).is_some_and(|lane| lane.is_released && lane.slots.is_none()) {
+            self.lanes.remove(id);
+            shrink_table(&mut self.lanes);
+            if is_sparse(self.lanes.len(), self.calls.capacity()) {
+                self.calls.shrink_to(self.lanes.len());
+                shrink_list(&mut self.streams, self.lanes.len());
+            }
+        }
+    }
+}

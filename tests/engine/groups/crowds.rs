@@ -1,0 +1,279 @@
+//! A call of a group costs nothing for the members, broadcasters and groups that merely exist.
+
+use std::sync::Arc;
+
+use mainspring::{Broadcaster, Engine, Event, Merge, Notice, Receiver, Skipped, parts};
+
+use crate::support::{by_hand_with, repeats};
+
+/// Returns how many tails of lanes a call reads. Only a debug build counts them.
+fn reads_of(call: impl FnOnce()) -> u64 {
+    let before = parts::lane_reads();
+    call();
+    parts::lane_reads() - before
+}
+
+fn read_all<T: Send>(member: &mut Receiver<T>) -> Vec<T> {
+    std::iter::from_fn(|| Some(member.try_recv().ok()?.1)).collect()
+}
+
+#[test]
+fn a_member_polls_no_rare_broadcaster() {
+    let room = Engine::new().group();
+    let (mut member, mut speakers) = (room.subscribe(), vec![room.broadcaster(); 300]);
+    for (line, speaker) in speakers.iter_mut().enumerate() {
+        speaker.send(line).unwrap();
+        let passes = parts::shard_passes(&member.address());
+        assert!(
+            reads_of(|| assert_eq!((member.len(), read_all(&mut member)), (1, vec![line]))) < 16
+        );
+        assert_eq!(parts::shard_passes(&member.address()), passes);
+    }
+}
+
+#[test]
+fn a_merge_stops_polling_the_groups_that_have_become_quiet() {
+    let engine = Engine::new();
+    let mut feeds = Vec::from_iter((0..100).map(|_| engine.group().broadcaster()));
+    let mut merge = Merge::new(feeds.iter().map(|feed| feed.group().subscribe())).unwrap();
+    for feed in &mut feeds {
+        (0..5).for_each(|quote| feed.send(quote).unwrap());
+        assert!(parts::is_streaming(feed));
+        assert_eq!(merge.try_recv_batch(9, |_, _| ()), Ok(5));
+    }
+    (0..2_000).for_each(|_| _ = merge.try_recv().unwrap_err());
+    assert!(feeds.iter().filter(|feed| parts::is_streaming(feed)).count() <= 3);
+
+    for feed in &mut feeds {
+        feed.send(7).unwrap();
+        assert_eq!(merge.try_recv().unwrap().1, 7);
+    }
+}
+
+/// Eager lanes would cost such a feed ten times as much.
+#[test]
+fn busy_lanes_that_take_turns_begin_to_stream() {
+    let room = Engine::new().group();
+    let (_member, mut feeds) = (room.subscribe(), vec![room.broadcaster(); 20]);
+    (0..2_000).for_each(|quote| feeds[quote % 20].send(quote).unwrap());
+    assert!(feeds.iter().all(parts::is_streaming));
+}
+
+#[test]
+fn a_broadcast_beside_a_held_shard_is_found_and_counted() {
+    for asks_len in [false, true] {
+        let mut feed = Engine::new().group().broadcaster();
+        let mut member = feed.group().subscribe();
+        assert!(member.try_recv().is_err());
+        parts::hold_shard_and_stop(&member.address(), || feed.send(1).unwrap());
+        assert!(!asks_len || member.len() == 1);
+        assert_eq!(read_all(&mut member), [1]);
+    }
+}
+
+#[test]
+fn joins_pass_no_heavy_barrier_beside_eager_lanes() {
+    let mut feed = Engine::new().group().broadcaster();
+    let before = parts::heavy_barriers();
+    for line in 0..100 {
+        let mut member = feed.group().subscribe();
+        feed.send(line).unwrap();
+        assert_eq!(read_all(&mut member), [line]);
+    }
+    assert_eq!(parts::heavy_barriers(), before);
+}
+
+/// Goal: order, exact gaps and progress behind bookmarks. Method: a member of three groups, with a sender and notices,
+/// reads now and then.
+#[test]
+fn a_member_that_is_behind_in_several_groups_gets_one_order() {
+    for seed in 0..repeats(1_000) {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let capacity = if seed % 4 == 0 { 512 } else { 1 << random.u8(..4) };
+        let engine =
+            Engine::builder().capacity(capacity).inbox(1 << random.u8(..3)).build().unwrap();
+        let groups = [(); 3].map(|()| engine.group());
+        let mut member =
+            if seed % 4 == 0 { groups[0].subscribe() } else { groups[0].subscribe_skipping() };
+        let (address, progress) = (member.address(), member.progress());
+        groups.iter().for_each(|group| group.join(&address).unwrap());
+        let mut feeds = [0, 0, 1, 2].map(|group| groups[group].broadcaster());
+        let mut own = engine.sender(&address).unwrap();
+
+        // Each event is for the member, and each message has its number and whether it is a broadcast.
+        let (mut sent, mut accounted, mut told) = (0, 0, 0);
+        let mut read = |events: usize| {
+            for event in std::iter::from_fn(|| member.try_recv_event().ok()).take(events) {
+                let (seq, count, ends_gaps) = match event {
+                    Event::Message(seq, (number, is_own)) if seq.get() == number => {
+                        (seq, 1, is_own)
+                    }
+                    Event::Notice(seq, notice) => notice
+                        .get::<Skipped>()
+                        .map_or((seq, 1, true), |gap| (seq, gap.count, false)),
+                    Event::Clock(seq) => (seq, 0, true),
+                    other => panic!("{seed}: {other:?}"),
+                };
+                accounted += count;
+                assert!(seq.get() > std::mem::replace(&mut told, seq.get()), "{seed}");
+                assert!(accounted >= told && (!ends_gaps || accounted == told), "{seed}");
+                assert!(count == 0 || progress.now() < seq, "{seed}");
+            }
+        };
+        for _ in 0..300 {
+            let feed = &mut feeds[random.usize(..4)];
+            match random.u8(..40) {
+                0 => read(random.usize(..20)),
+                1 => *feed = feed.clone(),
+                2 | 3 => {
+                    assert!(feed.group().leave(&address) && feed.group().join(&address).is_ok())
+                }
+                4 => sent = engine.notify(&address, Notice::new(())).unwrap().wait().unwrap().get(),
+                5 if own.len() < capacity => {
+                    sent = own.send_stamped((sent + 1, true)).unwrap().get()
+                }
+                _ => sent = feed.send_stamped((sent + 1, false)).unwrap().get(),
+            }
+        }
+        read(usize::MAX);
+        assert_eq!((accounted, progress.now().get(), member.len()), (sent, sent, 0), "{seed}");
+    }
+}
+
+/// Sends pictures, and returns how many the lane has kept at most.
+fn kept_at_most(viewers: usize, mut feed: Broadcaster<Arc<()>>, is_shared: bool) -> usize {
+    let mut viewers = Vec::from_iter((0..viewers).map(|_| feed.group().subscribe()));
+    let (shared, picture) = (feed.clone().into_shared(), Arc::new(()));
+    let round = |_| {
+        if is_shared { shared.send(picture.clone()) } else { feed.send(picture.clone()) }.unwrap();
+        viewers.iter_mut().for_each(|viewer| drop(viewer.recv().unwrap()));
+        Arc::strong_count(&picture) - 1
+    };
+    let most = (0..300).map(round).max().unwrap();
+    if is_shared {
+        shared.reclaim()
+    } else {
+        feed.reclaim()
+    }
+    assert_eq!(Arc::strong_count(&picture), 1);
+    most
+}
+
+#[test]
+fn broadcasts_are_dropped_soon_after_their_last_reader() {
+    for is_shared in [false, true] {
+        let kept = [0, 1, 64]
+            .map(|viewers| kept_at_most(viewers, Engine::new().group().broadcaster(), is_shared));
+        assert!(kept[0] == 1 && kept[1] <= 64 && kept[2] <= 64, "{kept:?}");
+        let prefaulted = Engine::new().options().prefault().group().unwrap();
+        assert_eq!(kept_at_most(1, prefaulted.broadcaster(), is_shared), 300);
+    }
+}
+
+#[test]
+fn the_next_send_drops_what_the_last_member_has_left() {
+    let (mut feed, picture) = (Engine::new().group().broadcaster(), Arc::new(()));
+    let viewer = feed.group().subscribe();
+    (0..10).for_each(|_| feed.send(picture.clone()).unwrap());
+    assert!(parts::is_streaming(&feed));
+    drop(viewer);
+    for _ in 0..5 {
+        feed.send(picture.clone()).unwrap();
+        assert_eq!(Arc::strong_count(&picture), 2);
+    }
+}
+
+/// Goal: no form of sending or receiving loses its place when a lane goes on in its next ring.
+#[test]
+fn runs_and_batches_span_the_rings_of_a_lane() {
+    for seed in 0..repeats(200) {
+        let (mut random, engine) =
+            (fastrand::Rng::with_seed(seed), Engine::builder().capacity(128).build().unwrap());
+        let (mut tx, mut rx) = engine.channel::<[u64; 64]>();
+        let (shared, mut feed) = (tx.clone().into_shared(), engine.group().broadcaster());
+        feed.group().join(&rx.address()).unwrap();
+        let (mut sent, mut received) = (0, Vec::new());
+        for most in 1..40 {
+            let count = random.usize(..=most).min(128 - rx.len());
+            let mut values = (sent..sent + count as u64).map(|value| [value; 64]);
+            sent += count as u64;
+            match (seed % 3, random.bool()) {
+                (0, true) => assert_eq!(tx.send_batch(values).ok(), Some(count)),
+                (0, false) => values.try_for_each(|value| tx.try_send(value)).unwrap(),
+                (1, true) => assert_eq!(feed.send_batch(values).ok(), Some(count)),
+                (1, false) => values.try_for_each(|value| feed.try_send(value)).unwrap(),
+                (_, true) => assert_eq!(shared.send_batch(values).ok(), Some(count)),
+                (_, false) => shared
+                    .try_reserve_many(count)
+                    .unwrap()
+                    .zip(values)
+                    .for_each(|(permit, value)| permit.send(value).unwrap()),
+            }
+            let count = random.usize(..=most / 2);
+            match random.u8(..4) {
+                0 => received.extend((0..count).flat_map(|_| rx.try_recv()).map(|it| it.1[63])),
+                1 => received.extend((0..count).flat_map(|_| rx.try_recv_ref().map(|it| it[63]))),
+                2 => _ = rx.try_recv_batch(count, |_, value| received.push(value[63])),
+                _ => _ = rx.try_recv_batch_ref(count, |_, value| received.push(value[63])),
+            }
+        }
+        let rest = if seed % 3 == 1 { read_all(&mut rx) } else { rx.into_unread() };
+        assert!(received.into_iter().chain(rest.iter().map(|it| it[63])).eq(0..sent), "{seed}");
+    }
+}
+
+#[test]
+fn a_quiet_lane_writes_only_to_its_first_kilobytes() {
+    let (mut tx, mut rx) = Engine::new().channel();
+    let slot_of_next = |_| {
+        tx.send([0_u64; 8]).unwrap();
+        rx.recv_ref().unwrap().as_ptr().addr()
+    };
+    let slots = std::collections::BTreeSet::from_iter((0..3_000).map(slot_of_next));
+    assert!(slots.last().unwrap() - slots.first().unwrap() < 4_096);
+}
+
+#[test]
+fn no_lane_that_ends_later_costs_a_closed_member_a_message() {
+    let room = Engine::builder().capacity(4).build().unwrap().group();
+    let (mut member, mut old) = (room.subscribe_skipping(), room.broadcaster());
+    (0..3).for_each(|line| _ = old.send_stamped(line).unwrap());
+    (3..8).for_each(|line| room.broadcaster().send(line).unwrap());
+    member.close();
+    drop(old);
+    assert_eq!(read_all(&mut member), [0, 1, 2, 4, 5, 6, 7]);
+}
+
+#[test]
+fn the_end_of_a_lane_or_a_membership_moves_no_progress_past_a_notice() {
+    let engine = Engine::new();
+    let ((mut tx, mut rx), mut feed) = (engine.channel(), engine.group().broadcaster());
+    let (address, progress) = (rx.address(), rx.progress());
+    feed.group().join(&address).unwrap();
+    assert!(tx.send(0).is_ok() && feed.send(0).is_ok() && read_all(&mut rx).len() == 2);
+    let notices =
+        [(); 3].map(|()| engine.notify(&address, Notice::new(())).unwrap().wait().unwrap());
+    feed.group().leave(&address);
+    feed.send_stamped(1).unwrap();
+    drop(tx);
+    engine.run_until_idle();
+    for seq in notices {
+        assert!(matches!(rx.try_recv_event(), Ok(Event::Notice(at, _)) if at == seq));
+        assert!(progress.now() < seq);
+    }
+}
+
+#[test]
+fn a_lane_does_not_concern_members_from_before_or_after_its_time() {
+    let (engine, value) = (by_hand_with(4, 4), Arc::new(()));
+    let room = engine.group();
+    let mut early = room.subscribe();
+    room.leave(&early.address());
+    let mut speaker = room.broadcaster();
+    speaker.send(value.clone()).unwrap();
+    let late = room.subscribe();
+    drop(speaker);
+    assert_eq!((early.len(), late.len(), Arc::strong_count(&value)), (0, 0, 1));
+    engine.run_until_idle();
+    assert!(early.try_recv().unwrap_err().is_empty());
+}
