@@ -8,7 +8,7 @@
 //! All members of a room see its lines in one order. A client that does not read loses old lines, and is told how many.
 //!
 //! Run `cargo run --example chat`, and connect with `nc 127.0.0.1 7070`. Type a line, `/join ROOM`, `/leave` or
-//! `/rooms`. Ctrl-C ends the server.
+//! `/rooms`. Ctrl-C ends the server. For thousands of clients, raise `ulimit -n` first.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -28,9 +28,11 @@ type Line = Arc<str>;
 type Room = SharedBroadcaster<Line>;
 
 /// A client that is so many lines behind loses the older half.
-const BACKLOG_MAX: usize = 256;
+pub(crate) const BACKLOG_MAX: usize = 256;
 /// A longer line ends its connection.
-const LINE_BYTES_MAX: usize = 1024;
+pub(crate) const LINE_BYTES_MAX: usize = 1024;
+/// A write takes no further line once it has so many bytes.
+pub(crate) const WRITE_BYTES: usize = 4096;
 
 /// The rooms that have members. Changes of the list take turns, so no client joins a room that is being removed.
 #[derive(Clone)]
@@ -105,10 +107,7 @@ impl Client {
             let text = tokio::select! {
                 received = self.lines.recv_async() => {
                     let Ok((_, line)) = received else { return Ok(()) };
-                    match self.lines.missed() - std::mem::replace(&mut reported, self.lines.missed()) {
-                        0 => format!("{line}\n"),
-                        missed => format!("* you have missed {missed} lines\n{line}\n"),
-                    }
+                    self.gather(line, &mut reported)
                 }
                 read = limited.read_until(b'\n', &mut typed) => {
                     read?;
@@ -125,6 +124,26 @@ impl Client {
                 }
             };
             output.write_all(text.as_bytes()).await?;
+        }
+    }
+
+    /// Returns the text of a received line and of those that wait behind it. `reported` counts the missed lines.
+    ///
+    /// With a write for each line, 5,000 arrivals in one room would take 12 million system calls.
+    fn gather(&mut self, mut line: Line, reported: &mut u64) -> String {
+        let mut text = String::new();
+        loop {
+            let missed = self.lines.missed() - *reported;
+            if missed > 0 {
+                *reported += missed;
+                text += &format!("* you have missed {missed} lines\n");
+            }
+            text.extend([&*line, "\n"]);
+            if text.len() >= WRITE_BYTES {
+                return text;
+            }
+            let Ok((_, next)) = self.lines.try_recv() else { return text };
+            line = next;
         }
     }
 
