@@ -7,6 +7,7 @@
 //! - *two tasks*: a stream from one task to another on a single-threaded executor. The tasks switch when the lane is
 //!   full or empty.
 //! - *mesh*: a token hops at random between tasks, each of which has a sender to each; by the number of tasks.
+//! - *feed*: a broadcast wakes 1,000 tasks, each of which receives it and parks again.
 
 #[cfg(loom)]
 fn main() {}
@@ -16,6 +17,7 @@ criterion::criterion_main!(tasks::benches);
 
 #[cfg(not(loom))]
 mod tasks {
+    use std::cell::Cell;
     use std::hint::black_box;
     use std::pin::Pin;
     use std::sync::Arc;
@@ -24,10 +26,10 @@ mod tasks {
     use std::time::{Duration, Instant};
 
     use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
-    use mainspring::{Engine, Receiver, Sender, Seq};
+    use mainspring::{Engine, Group, Receiver, Sender, Seq};
     use smol::{LocalExecutor, future};
 
-    criterion_group!(benches, there, asleep, two_tasks, mesh);
+    criterion_group!(benches, there, asleep, two_tasks, mesh, feed);
 
     /// Messages of a stream.
     const STREAM: u64 = 10_000;
@@ -229,5 +231,42 @@ mod tasks {
             let to = if left == 0 { &mut done } else { &mut tasks[next] };
             to.send_async(left.saturating_sub(1)).await.expect("the receiver is there");
         }
+    }
+
+    fn feed(c: &mut Criterion) {
+        const TASKS: u64 = 1_000;
+
+        let mut group = c.benchmark_group("feed");
+        group.throughput(Throughput::Elements(TASKS));
+        let plain: fn(&Group<u64>) -> Receiver<u64> = Group::subscribe;
+        for (name, subscribe) in
+            [("members", plain), ("skipping members", Group::subscribe_skipping)]
+        {
+            group.bench_function(BenchmarkId::new(name, TASKS), |b| {
+                let received = &Cell::new(0);
+                let executor = LocalExecutor::new();
+                let feed = Engine::new().group();
+                let mut tx = feed.broadcaster();
+                for _ in 0..TASKS {
+                    let mut rx = subscribe(&feed);
+                    let task = async move {
+                        while rx.recv_async().await.is_ok() {
+                            received.set(received.get() + 1);
+                        }
+                    };
+                    executor.spawn(task).detach();
+                }
+
+                let mut broadcast = || {
+                    tx.send(1).expect("the tasks are there");
+                    while executor.try_tick() {}
+                    assert_eq!(received.take(), TASKS);
+                };
+                // The first message allocates the lane, and starts the tasks.
+                broadcast();
+                b.iter(broadcast);
+            });
+        }
+        group.finish();
     }
 }
