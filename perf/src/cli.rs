@@ -32,6 +32,8 @@ Examples:
   cargo perf all --full --report out            all scenarios, peers and payloads, which takes long
   cargo perf report out/results.json --report out    writes the report again from saved results
   cargo perf count forms                        instructions for each form of receiving, and its limit
+  cargo perf count crowds                       instructions for each call among 10 and 10,000 handles
+  cargo perf chat-server                        the example chat with 5,000 sockets (Linux)
   cargo perf busy                               blocking calls beside threads that compute (Linux)
   cargo perf cores                              one engine on more and more cores
   cargo perf journal --busy 2                   the journal beside two threads that compute
@@ -81,11 +83,12 @@ pub(crate) enum Command {
         #[command(flatten)]
         run: RunArgs,
     },
-    /// Counts the instructions for one message in each target, and in each form of receiving. Needs valgrind
-    /// installed.
+    /// Counts the instructions for one message in each target and each form of receiving, and for each call among many
+    /// handles. Needs valgrind installed.
     Count {
-        /// The scenarios to count, or `forms` [default: all that have a target, and the forms].
-        #[arg(value_parser = PossibleValuesParser::new(target_scenarios().into_iter().chain([count::FORMS])))]
+        /// The scenarios to count, `forms`, or `crowds`, which fails if a call costs too much among 10,000 handles
+        /// [default: all that have a target, the forms and the crowds].
+        #[arg(value_parser = PossibleValuesParser::new(target_scenarios().into_iter().chain(count::TABLES)))]
         scenario: Vec<String>,
         /// More peers to count where they support the scenario, separated by commas.
         #[arg(long, value_name = "PEER", value_delimiter = ',', value_parser = peers())]
@@ -98,6 +101,9 @@ pub(crate) enum Command {
     /// Runs one form of receiving for `count`.
     #[command(hide = true)]
     Form { name: String, messages: u64 },
+    /// Runs one scene of `count crowds`.
+    #[command(hide = true)]
+    Crowd { scene: String, others: usize },
     /// Runs all scenarios and the ablation, and writes a report: tables, data and pictures.
     All(AllArgs),
     /// Writes the report again from saved results.
@@ -119,6 +125,14 @@ pub(crate) enum Command {
     /// Measures blocking calls beside threads that compute, and on one core.
     #[cfg(target_os = "linux")]
     Busy(crate::busy::Args),
+    /// Compares the example `chat` with the same server on tokio's broadcast: delay, CPU and memory with thousands of
+    /// loopback sockets, a fifth of which do not read.
+    #[cfg(target_os = "linux")]
+    ChatServer(crate::chat::Args),
+    /// Runs a server for `chat-server`.
+    #[cfg(target_os = "linux")]
+    #[command(hide = true)]
+    ChatChild { library: crate::chat::server::Library },
     /// Measures how many messages one engine orders for 1 to n threads, each with a channel of its own.
     Cores(crate::cores::Args),
     /// Compares the membership of clusters with foca's, on a simulated network.

@@ -2,7 +2,10 @@
 //!
 //! Each contender runs twice, the second time with twice the messages. The difference contains
 //! neither the start of the process nor the set-up of the channels.
+//!
+//! A third table has the calls in [`crowds`] of other handles.
 
+pub(crate) mod crowds;
 pub(crate) mod forms;
 
 use std::env;
@@ -17,7 +20,10 @@ use crate::trial::{Case, Effort, case};
 use crate::{progress, scenario, targets};
 
 /// The argument that selects the [`forms`], in place of a scenario.
-pub(crate) const FORMS: &str = "forms";
+const FORMS: &str = "forms";
+/// The argument that selects the [`crowds`].
+const CROWDS: &str = "crowds";
+pub(crate) const TABLES: [&str; 2] = [FORMS, CROWDS];
 
 const LEGEND: &str = "\
 Instructions of all threads for one message, round trip or visit, without those of the kernel. Valgrind
@@ -29,7 +35,11 @@ const FORMS_LEGEND: &str = "\
 Instructions for one send and one receive of a single message on one thread, with those of the loop around them.
 The row of three members has three receives.";
 
-/// Counts what the names select, or everything if there are none. A name is that of a scenario, or [`FORMS`].
+const CROWDS_LEGEND: &str = "\
+Instructions for the calls of a row on one thread, among 10 and among 10,000 other handles. A count may at most
+double, unless its verdict says why it grows. A change of members or targets includes a try_recv, which applies it.";
+
+/// Counts what the names select, or everything if there are none. A name is that of a scenario, or in [`TABLES`].
 pub(crate) fn run(names: &[String], more: &[ContenderId], out: &mut impl Write) -> Result<()> {
     if let Err(error) = Command::new("valgrind").arg("--version").output() {
         return Err(Failure::Child(format!(
@@ -44,7 +54,14 @@ pub(crate) fn run(names: &[String], more: &[ContenderId], out: &mut impl Write) 
     if names.is_empty() || names.iter().any(|name| name == FORMS) {
         tables.push(format!("{}\n\n{FORMS_LEGEND}", table_of_forms()?));
     }
-    Ok(writeln!(out, "{}", tables.join("\n\n"))?)
+    let mut failed = Vec::new();
+    if names.is_empty() || names.iter().any(|name| name == CROWDS) {
+        let table = crowds::table()?;
+        tables.push(format!("{}\n\n{CROWDS_LEGEND}", table.markdown));
+        failed = table.failed;
+    }
+    writeln!(out, "{}", tables.join("\n\n"))?;
+    if failed.is_empty() { Ok(()) } else { Err(Failure::Grown(failed)) }
 }
 
 /// Counts the targets of these scenarios: for mainspring, for their peers, and for `more` peers.

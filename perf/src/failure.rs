@@ -16,6 +16,8 @@ pub(crate) enum Failure {
     Wrong { what: &'static str, sent: u64, received: u64 },
     /// The threads did not finish within this time.
     Stalled(Duration),
+    /// These calls take too many instructions among many handles.
+    Grown(Vec<String>),
     /// A thread panicked. Its message is on stderr.
     Died,
     /// The user or the system has interrupted the program.
@@ -51,6 +53,13 @@ impl fmt::Display for Failure {
             }
             Self::Stalled(limit) => {
                 write!(f, "no end after {} s: something hangs", limit.as_secs())
+            }
+            Self::Grown(calls) => {
+                write!(
+                    f,
+                    "these counts more than double; callgrind_annotate reads their profiles:"
+                )?;
+                calls.iter().try_for_each(|call| write!(f, "\n  {call}"))
             }
             Self::Died => write!(f, "a thread panicked"),
             Self::Interrupted => write!(f, "interrupted"),

@@ -25,12 +25,15 @@
 //! 7. The parts of the manual: [`engine`], [`latency`], [`hot`], [`mod@node`], [`feed`],
 //!    [`idle_nodes`], [`supervise`], [`route`], and [`membership`], whose clusters are simulated.
 //! 8. Two limits: many [`cores`], and `busy` ones. The latter needs the `affinity` of Linux.
+//! 9. `chat`: a whole server with thousands of sockets, on Linux.
 
 mod ablation;
 #[cfg(target_os = "linux")]
 mod affinity;
 #[cfg(target_os = "linux")]
 mod busy;
+#[cfg(target_os = "linux")]
+mod chat;
 mod child;
 mod cli;
 mod contenders;
@@ -104,6 +107,7 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
         }
         Command::Child { job } => child::serve(&job)?,
         Command::Form { name, messages } => count::forms::run(&name, messages)?,
+        Command::Crowd { scene, others } => count::crowds::run(&scene, others)?,
         Command::All(all) => run_all(&all, out)?,
         Command::Report(args) => {
             let document = args.document();
@@ -116,6 +120,10 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
         Command::Bytes { rounds } => hot::run(rounds as usize, out)?,
         #[cfg(target_os = "linux")]
         Command::Busy(args) => busy::run(&args, out)?,
+        #[cfg(target_os = "linux")]
+        Command::ChatServer(args) => chat::run(&args, out)?,
+        #[cfg(target_os = "linux")]
+        Command::ChatChild { library } => chat::server::run(library, out)?,
         Command::Cores(args) => cores::run(&args, out)?,
         Command::Route(args) => route::run(&args, out)?,
         Command::Membership(args) => membership::run(args.seeds, out)?,

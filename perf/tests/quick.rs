@@ -316,6 +316,14 @@ fn every_case_of_every_mechanism_can_be_measured() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn both_chat_servers_serve_their_readers_beside_full_sockets() {
+    let output = perf(&["chat-server", "--clients", "20", "--lines", "2", "--rounds", "1"]);
+    assert!(output.status.success(), "{output:?}");
+    assert!(stdout(&output).contains("of which 4 do not read"), "{output:?}");
+}
+
+#[test]
 fn a_count_without_valgrind_says_what_to_install() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_perf"));
     let output = command.arg("count").env("PATH", "").output().expect("perf runs");
