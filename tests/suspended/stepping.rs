@@ -136,6 +136,7 @@ pub(crate) fn suspend(
     PATH_LEN.store(0, SeqCst);
     thread::scope(|scope| {
         scope.spawn(|| {
+            register_thread_locals();
             let _traps = Traps::begin(place);
             call();
         });
@@ -145,6 +146,12 @@ pub(crate) fn suspend(
         socket.write_all(&[0]).unwrap();
         (left > 0).then(|| steps - left)
     })
+}
+
+/// A thread's first look at tokio's budget registers a destructor, under the lock of the dynamic loader. No thread can
+/// start while that is held.
+fn register_thread_locals() {
+    std::hint::black_box(tokio::task::coop::has_budget_remaining());
 }
 
 /// The thread takes traps until this is dropped, also by a panic.

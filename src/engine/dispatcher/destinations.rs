@@ -98,7 +98,7 @@ impl Destinations {
         self.slab.len()
     }
 
-    /// Takes over the destinations of another shard. Returns their new ids.  
+    /// Takes over the destinations of another shard. Returns their new ids.
     pub(super) fn absorb(&mut self, other: &mut Self) -> NewIds {
         let destinations = std::mem::take(&mut other.slab).into_iter();
         let mut ids = NewIds::default();

@@ -231,9 +231,6 @@ impl Dispatcher {
                     let route = self.destinations.connect(&inbox, new.key);
                     route.inspect(|_| inbox.add_lane(new.capacity));
                     self.add_source(SourceKind::Lane { lane, route, new: Some(new) });
-                    // Now, since the first pass that finds a message of the lane can come much later.
-                    self.work.reserve(1);
-                    self.served.reserve(1);
                 }
                 Post::End { lane } => self.reactivate(&lane),
                 Post::Close { inbox } => {
@@ -248,9 +245,13 @@ impl Dispatcher {
     }
 
     fn add_source(&mut self, kind: SourceKind) {
+        let is_broadcaster = matches!(kind, SourceKind::Broadcast(_));
         let id = self.sources.add(kind, &self.board.ready);
-        if self.serves_spinning() {
-            // The sweeper learns of the source now, and not with its first message.
+        // Now, since the first pass that finds a message of the source can come much later.
+        self.work.reserve(1);
+        self.served.reserve(1);
+        if self.serves_spinning() || is_broadcaster {
+            // The sweeper learns of the source now, and not with the first message that a pass finds: that allocates.
             self.served.push(id);
         }
     }

@@ -119,8 +119,8 @@ impl Shard {
         Some(has_effects.is_some())
     }
 
-    /// Runs the step of a broadcaster or an outbox for its writer, after a message on this lane. False if the writer has
-    /// to request a pass. Only that clears the flag of a lane that streams.
+    /// Runs the step of a broadcaster or an outbox for its writer, after a message on this lane. False if the writer
+    /// has to request a pass. Only that clears the flag of a lane that streams.
     #[inline(always)]
     pub(crate) fn step_as_writer(&self, source: &LaneState, lane: &LaneState) -> bool {
         let has_stepped =

@@ -1,11 +1,27 @@
 //! A receiver, a shared receiver or a merge in a `for` loop.
 
+use super::Receiver;
 use super::forms::Receiving;
 use super::merge::Merge;
 use super::shared_receiver::{SharedMessages, SharedReceiver};
-use super::{Messages, Receiver};
 use crate::engine::clock::Seq;
 use crate::engine::error::RecvError;
+
+/// Iterates over the messages of a receiver until it closes, or a [notice](crate::Notice) comes next.
+///
+/// [`Receiver::messages`] returns it.
+#[derive(Debug)]
+pub struct Messages<'a, T: Send + 'static> {
+    pub(super) receiver: &'a mut Receiver<T>,
+}
+
+impl<T: Send + 'static> Iterator for Messages<'_, T> {
+    type Item = (Seq, T);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.receiver.recv().ok()
+    }
+}
 
 /// Owns a [`Receiver`], a [`SharedReceiver`] or a [`Merge`], and iterates over its messages until it closes.
 ///

@@ -13,7 +13,9 @@ use crate::engine::lane::inbox::{Lost, Queued};
 impl Cursor {
     /// Gives `each` the entries for which the member's bookmark stands: about `max`, and then a new bookmark. The
     /// receiver has begun all entries with lower numbers, and has to read its inbox again before it begins these.
-    pub(crate) fn catch_up(&self, max: usize, mut each: impl FnMut(Queued)) {
+    ///
+    /// True if that was the end of a rare large backlog, whose memory is not kept.
+    pub(crate) fn catch_up(&self, max: usize, mut each: impl FnMut(Queued)) -> bool {
         let (backlog, state, id) = (&self.backlog, &mut *self.backlog.lock(), self.id());
         state.note_cuts(id);
         let member = &mut state.members[id];
@@ -27,16 +29,20 @@ impl Cursor {
         let next = revoked.is_empty().then(walk).flatten();
         state.members[id].bookmark = next;
         if let Some(Bookmark { seq, .. }) = next {
-            return each(Queued::Bookmark { key: state.members[id].key, seq });
+            each(Queued::Bookmark { key: state.members[id].key, seq });
+            return false;
         }
 
         state.members[id].inbox.end_bookmark(state.last_seq_for(&state.members[id]));
         state.attach(id);
         state.detached -= 1;
-        if state.detached == 0 && !state.records.peak.keeps_memory_after(state.records.len()) {
+        let is_rare =
+            state.detached == 0 && !state.records.peak.keeps_memory_after(state.records.len());
+        if is_rare {
             state.records.forget_below(state.lowest_head());
             backlog.free_memory(state);
         }
+        is_rare && !state.is_preallocated
     }
 
     /// Returns from where on a skipping member can read the run that has this index.
@@ -93,7 +99,8 @@ impl State {
         *cuts_up_to = up_to;
     }
 
-    /// Gives `each` about `max` runs and gaps of a member, and the index of each run. Returns where the next one begins.
+    /// Gives `each` about `max` runs and gaps of a member, and the index of each run. Returns where the next one
+    /// begins.
     pub(super) fn walk(
         &self,
         member: &Member,

@@ -1,7 +1,8 @@
 //! A member's cursor: how far the member has read the broadcasts of one group.
 //!
 //! A member touches a slot only while its head says READING. A plain member keeps all slots from its head on. A member
-//! that skips, or was removed, keeps only the slot that it is reading: it may hold a reference, which cannot be revoked.
+//! that skips, or was removed, keeps only the slot that it is reading: it may hold a reference, which cannot be
+//! revoked.
 //!
 //! ```text
 //!   member                       removing thread          writer of a full lane, under the lock
@@ -13,7 +14,8 @@
 //! ```
 //!
 //! *If the member reads the state, or `lost_below`, before it is written*, its READING is visible to the writer.
-//! *Otherwise* it stops, or learns under the lock what the writer has decided. So a send that fails costs it no message.
+//! *Otherwise* it stops, or learns under the lock what the writer has decided. So a send that fails costs it no
+//! message.
 
 use super::{GroupBacklog, NO_INDEX};
 use crate::engine::trace::Label;

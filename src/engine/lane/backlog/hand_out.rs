@@ -2,21 +2,9 @@
 
 use super::lanes::GroupLane;
 use super::members::{Attached, Bookmark};
-use super::{GroupBacklog, NO_INDEX, State};
-use crate::engine::lane::inbox::{Inbox, InboxWriter, Queued, Run};
+use super::{GroupBacklog, Inboxes, NO_INDEX, State};
+use crate::engine::lane::inbox::{InboxWriter, Queued, Run};
 use crate::sync::Guard;
-
-/// The inboxes of a shard, as its holder has them.
-pub(crate) trait Inboxes {
-    /// Returns the end to which the caller writes. None if the receiver has gone.
-    fn writer(&mut self, inbox: &Inbox) -> Option<&mut InboxWriter>;
-
-    /// Has a receiver woken afterwards, if it is parked.
-    fn wake(&mut self, inbox: &Inbox);
-
-    /// Has an inbox closed if its last source has ended.
-    fn close_if_abandoned(&mut self, inbox: &Inbox);
-}
 
 /// The locked backlog after a run. The attached members have yet to be woken.
 #[must_use = "parked members rely on it"]
@@ -45,7 +33,7 @@ impl HandedOut<'_> {
 }
 
 impl GroupLane {
-    /// Hands out the lane's next messages, whose numbers are adjacent.  
+    /// Hands out the lane's next messages, whose numbers are adjacent.
     ///
     /// Its last run lies `distance` runs of the shard back. If it streams afterwards, it loses its wake-up flag, unless
     /// the caller `keeps_flag`.

@@ -1,12 +1,12 @@
 //! How the lanes of a group come and go.
 //!
 //! A lane ends in two steps, in either order: its writer is *dropped*, and the dispatcher *releases* it. The backlog
-//! owns its slots until the last member has passed its messages ([`calls`](super::calls)). For skipping members it keeps
-//! only the newest messages of all released lanes, as many as one lane holds.
+//! owns its slots until the last member has passed its messages ([`calls`](super::calls)). For skipping members it
+//! keeps only the newest messages of all released lanes, as many as one lane holds.
 
-use super::calls::Released;
+use super::released::Released;
 use super::spans::Spans;
-use super::{Call, GroupBacklog, Inboxes, NO_INDEX, State};
+use super::{GroupBacklog, Inboxes, NO_INDEX, State};
 use crate::engine::lane::ring::{AnyLane, Lane, Slot};
 use crate::engine::lane::state::LaneState;
 use crate::engine::lane::target_log::TargetLog;
@@ -62,6 +62,14 @@ pub(super) struct LaneEntry {
     pub(super) is_released: bool,
 }
 
+/// A lane waits until a member has passed an index.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Call {
+    pub(super) member: usize,
+    pub(super) index: u64,
+    pub(super) lane: usize,
+}
+
 impl LaneEntry {
     pub(super) fn is_live(&self) -> bool {
         !(self.is_dropped || self.is_released)
@@ -100,7 +108,9 @@ impl GroupBacklog {
         state.serial += 1;
 
         let mut spans = Spans::default();
-        spans.reserve(if state.is_preallocated { self.capacity } else { 2 * self.runs_min });
+        if state.is_preallocated {
+            spans.reserve(self.capacity);
+        }
         if state.lanes.capacity() == 0 {
             state.lanes.reserve_exact(1);
         }
@@ -121,7 +131,9 @@ impl GroupBacklog {
             is_released: false,
         });
         // Now, so that neither a send nor a park allocates.
-        self.reserve_records(state);
+        if state.is_preallocated {
+            self.reserve_records(state);
+        }
         state.streams.reserve(state.lanes.len() - state.streams.len());
         state.calls.reserve(state.lanes.len() - state.calls.len());
         (GroupLane { backlog: self.clone(), id }, has_closed_members)
@@ -188,12 +200,12 @@ impl GroupBacklog {
         self.announce_loss(lost_below);
 
         if state.expired.len() * MEMBERS_PER_EXPIRED_LANE >= state.members.len() {
-            // A skipping member that rests cannot begin to read these lanes any more.
-            let may_hold = |member: &super::Member| {
-                !member.cursor.skips() || member.has_left() || member.cursor.head().1
-            };
-            let holders: Vec<_> =
-                state.members.iter().filter(|(_, it)| may_hold(it)).map(|(id, _)| id).collect();
+            let holders: Vec<_> = state
+                .members
+                .iter()
+                .filter(|(_, it)| it.may_hold_expired())
+                .map(|(id, _)| id)
+                .collect();
             while let Some(id) = state.expired.pop() {
                 let has_expired = |lane: &LaneEntry| {
                     lane.has_ended() && lane.spans.next_index(lane.expired_to).is_none()
@@ -207,6 +219,13 @@ impl GroupBacklog {
 }
 
 impl GroupLane {
+    /// Allocates what the runs of attached members need, together with the lane's slots.
+    pub(in crate::engine::lane) fn reserve(&self) {
+        let (state, runs) = (&mut *self.backlog.lock(), 2 * self.backlog.runs_min);
+        state.records.reserve(runs);
+        state.lanes[self.id].spans.reserve(runs);
+    }
+
     /// Notes that the writer sends nothing more. With `is_final`, no pass will release the lane.
     pub(crate) fn drop_writer(&self, is_final: bool) {
         let state = &mut *self.backlog.lock();

@@ -9,8 +9,8 @@
 
 use std::collections::VecDeque;
 
-use super::calls::Released;
 use super::cursor::Cursor;
+use super::released::Released;
 use super::{GroupBacklog, Inboxes, IsPassDue, LaneEntry, LaneSource, NO_INDEX, State};
 use crate::engine::lane::inbox::{FormerMember, Inbox, Lost, Queued, Run};
 use crate::sync::{Arc, shrink_list, shrink_table};
@@ -97,6 +97,11 @@ impl Member {
     /// Returns the index below which the messages of a lane have expired for the member, or 0.
     pub(super) fn expired_below(&self, lane: &LaneEntry) -> u64 {
         if self.cursor.skips() && lane.expired_at <= self.left_at { lane.expired_to } else { 0 }
+    }
+
+    /// A skipping member that rests cannot begin to read an expired lane any more.
+    pub(super) fn may_hold_expired(&self) -> bool {
+        !self.cursor.skips() || self.has_left() || self.cursor.head().1
     }
 
     pub(super) fn reserve_cuts(&mut self) {

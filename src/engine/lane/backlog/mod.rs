@@ -11,8 +11,8 @@
 //! ```
 //!
 //! An **attached** member gets each run in its inbox. When that is full, it gets a **bookmark** instead, and then
-//! nothing more: it is **detached**, and costs a broadcast no time. It reads on in the records, and attaches itself when
-//! it has come to their end.
+//! nothing more: it is **detached**, and costs a broadcast no time. It reads on in the records, and attaches itself
+//! when it has come to their end.
 //!
 //! One lock protects the backlog. A thread takes it after the locks of the shard, of the group's list and of a
 //! receiver's table, and before those of an inbox. No waker and no destructor of a message runs under it. An attached
@@ -26,6 +26,7 @@
 //! | [`hand_out`], [`catch_up`] | runs for attached members, and for detached ones |
 //! | [`streams`] | which lanes the members poll |
 //! | [`freeing`], [`calls`] | how a writer gets its slots back, and how it waits for them |
+//! | [`released`] | the wake-ups and drops that follow outside the lock |
 //! | [`reports`] | what a member has yet to read |
 
 mod calls;
@@ -36,15 +37,16 @@ mod hand_out;
 mod lanes;
 mod members;
 mod records;
+mod released;
 mod reports;
 mod spans;
 mod streams;
 
-pub(crate) use calls::Released;
 pub(crate) use cursor::Cursor;
 pub(super) use freeing::{Demand, Holder};
-pub(crate) use hand_out::{HandedOut, Inboxes};
+pub(crate) use hand_out::HandedOut;
 pub(crate) use lanes::{GroupLane, LaneSource};
+pub(crate) use released::Released;
 pub(crate) use reports::{IsPassDue, LaneView};
 
 use std::collections::{BTreeSet, VecDeque};
@@ -52,18 +54,30 @@ use std::sync::OnceLock;
 
 use slab::Slab;
 
+use super::inbox::{Inbox, InboxWriter};
 use super::newest::Newest;
 use super::ring::AnyLane;
 use super::state::LaneState;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, Count, Guard, LineAligned, Mutex, lock_spinning};
-use calls::Call;
-use lanes::LaneEntry;
+use lanes::{Call, LaneEntry};
 use members::{Attached, Member};
 use records::Records;
 
 /// Beyond every broadcast.
 const NO_INDEX: u64 = u64::MAX;
+
+/// The inboxes of a shard, as its holder has them.
+pub(crate) trait Inboxes {
+    /// Returns the end to which the caller writes. None if the receiver has gone.
+    fn writer(&mut self, inbox: &Inbox) -> Option<&mut InboxWriter>;
+
+    /// Has a receiver woken afterwards, if it is parked.
+    fn wake(&mut self, inbox: &Inbox);
+
+    /// Has an inbox closed if its last source has ended.
+    fn close_if_abandoned(&mut self, inbox: &Inbox);
+}
 
 /// See the module's documentation. The fields outside the lock are seldom written.
 pub(crate) struct GroupBacklog {
@@ -198,7 +212,6 @@ impl GroupBacklog {
 
     fn reserve_records(&self, state: &mut State) {
         // At worst each message has a record, and lost ones lie between them. A compaction has to leave some room.
-        let longest = self.capacity.saturating_mul(3 * state.lanes.len());
-        state.records.reserve(if state.is_preallocated { longest } else { 2 * self.runs_min });
+        state.records.reserve(self.capacity.saturating_mul(3 * state.lanes.len()));
     }
 }

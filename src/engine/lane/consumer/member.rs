@@ -59,8 +59,8 @@ impl<T> Consumer<T> {
         std::mem::take(&mut self.missed)
     }
 
-    /// Takes the ended lanes of which the member was the last reader. It drops them between two runs, where a destructor
-    /// that panics costs it no message.
+    /// Takes the ended lanes of which the member was the last reader. It drops them between two runs, where a
+    /// destructor that panics costs it no message.
     pub(crate) fn take_freed_lanes(&mut self) -> Option<Released> {
         let cursor = self.cursor.as_ref().filter(|_| std::mem::take(&mut self.owes_lanes))?;
         Some(cursor.backlog.take_garbage())

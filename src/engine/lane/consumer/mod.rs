@@ -114,7 +114,8 @@ impl<T> Consumer<T> {
         change(&mut self.fences, self.lane.state(), self.granted)
     }
 
-    /// Allows `len` more messages of a lane with one receiver to be read. The caller has read a run that names them (I2).
+    /// Allows `len` more messages of a lane with one receiver to be read. The caller has read a run that names them
+    /// (I2).
     #[inline]
     pub(crate) fn grant(&mut self, len: u64) {
         self.granted += len;

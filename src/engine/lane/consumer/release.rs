@@ -18,7 +18,8 @@ impl<T> Consumer<T> {
         }
     }
 
-    /// Whether the consumer has lanes or slots to [free](Self::release_slots), or [skipped](Self::take_missed) messages.
+    /// Whether the consumer has lanes or slots to [free](Self::release_slots), or [skipped](Self::take_missed)
+    /// messages.
     #[inline(always)]
     pub(crate) fn is_unsettled(&self) -> bool {
         self.owes_slots | self.owes_lanes | (self.missed != 0)

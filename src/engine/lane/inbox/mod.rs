@@ -27,11 +27,12 @@
 //! The run of a *broadcast* has the key of a membership, and the address of its slots in place of the mask. If the ring
 //! has no entry for it, the queue gets one of the [`bookmarks`] instead, and no further run of that group.
 //!
-//! [`run`] has an entry, [`overflow`] the queue, and [`taken`] the receiver's side of it. [`skipping`] bounds the queue
-//! of a skipping member. [`notices`] has the queue of notices, [`sources`] the count of sources, [`unhandled`] the
-//! messages that are unfinished or lost, and [`stats`] what reports say.
+//! [`run`] has an entry, [`overflow`] the queue, and [`taken`] the receiver's side of it. [`skipping`], [`former`]
+//! bounds the queue of a skipping member. [`notices`] has the queue of notices, [`sources`] the count of sources,
+//! [`unhandled`] the messages that are unfinished or lost, and [`stats`] what reports say.
 
 mod bookmarks;
+mod former;
 mod notices;
 mod overflow;
 mod run;
@@ -48,11 +49,11 @@ use once_cell::race::OnceBox;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
 use crate::sync::{Arc, Count, LineAligned, Mutex, Ordering::Relaxed, prefetch};
+pub(super) use former::FormerMember;
 use notices::NoticeQueue;
 pub(crate) use overflow::NewLane;
 use overflow::Overflow;
 pub(crate) use run::{Lost, Peeked, Queued, Run};
-pub(super) use skipping::FormerMember;
 pub use sources::SourceCount;
 pub(super) use taken::RecentPeak;
 pub(crate) use taken::TakenRuns;

@@ -13,8 +13,8 @@ use std::collections::VecDeque;
 use std::sync::Weak;
 
 use super::Inbox;
+use super::former::Skipping;
 use super::run::{Queued, Run};
-use super::skipping::Skipping;
 use crate::sync::{Arc, Guard, Ordering::Relaxed, lock_spinning};
 
 /// A lane with a bell that has had no run.

@@ -143,6 +143,7 @@ impl<T> Producer<T> {
     }
 
     fn allocate(&mut self, rings: Rings) {
+        self.group_lane().inspect(|lane| lane.reserve());
         let slots = UnsafeCell::uninit_slice(rings.slots(self.lane.capacity));
         self.lane.memory.with_mut(|empty| {
             // SAFETY: nothing was published yet (limit is 0 only before the first message), so no other thread reads

@@ -1,7 +1,8 @@
 //! The write end of a lane.
 //!
-//! A sender pushes messages into free slots, and then publishes them together by one store of the tail. The producer keeps a copy of the receiver's head, as the limit up to which it may write. [`free_slots`] says when
-//! it reads the head again.
+//! A sender pushes messages into free slots, and then publishes them together by one store of the tail. The producer
+//! keeps a copy of the receiver's head, as the limit up to which it may write. [`free_slots`] says when it reads the
+//! head again.
 //!
 //! If the lane is closed, the producer takes back the messages that nothing will deliver (`take_back…`). These methods
 //! first move the published index, and then move the messages out. Nothing in between can panic, so no message is

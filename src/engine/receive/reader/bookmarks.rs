@@ -12,12 +12,17 @@ use std::collections::BinaryHeap;
 use super::RunReader;
 use crate::engine::lane::Queued;
 
-/// The reader takes entries of a backlog until its heap has so many, and at least one.
-const BATCH_LEN: usize = 32;
+/// The reader takes entries of a backlog until its heap has so many, and at least one. With a gap and a new bookmark,
+/// they fit into 32.
+const BATCH_LEN: usize = 28;
 
 /// The entries that do not come in the order of the inbox, the lowest number first.
 #[derive(Default)]
-pub(super) struct LateEntries(BinaryHeap<Late>);
+pub(super) struct LateEntries {
+    heap: BinaryHeap<Late>,
+    /// The memory is freed when the entries are read.
+    frees: bool,
+}
 
 struct Late(Queued);
 
@@ -25,22 +30,26 @@ impl LateEntries {
     /// Allocates the memory for a member of so many groups.
     pub(super) fn reserve(&mut self, groups: usize) {
         // A group can add two entries for a gap, a run and a bookmark to a full heap.
-        self.0.reserve(BATCH_LEN + 4 * groups);
+        self.heap.reserve(BATCH_LEN + 4 * groups);
     }
 
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.heap.is_empty()
     }
 
     pub(super) fn push(&mut self, entry: Queued) {
-        self.0.push(Late(entry));
+        self.heap.push(Late(entry));
     }
 
     /// Takes the lowest entry, unless `other` comes first.
     fn pop_before(&mut self, other: Option<&Queued>) -> Option<Queued> {
-        self.0.peek().filter(|late| other.is_none_or(|other| late.0.rank() <= other.rank()))?;
-        self.0.pop().map(|late| late.0)
+        self.heap.peek().filter(|late| other.is_none_or(|other| late.0.rank() <= other.rank()))?;
+        let late = self.heap.pop()?;
+        if self.frees && self.is_empty() {
+            *self = Self::default();
+        }
+        Some(late.0)
     }
 }
 
@@ -62,9 +71,8 @@ impl<T: Send + 'static> RunReader<T> {
                     .as_ref()
                     .and_then(|it| it.lane.cursor())
                     .expect("only a member has bookmarks");
-                cursor.catch_up(BATCH_LEN.saturating_sub(self.late.0.len()).max(1), |entry| {
-                    self.late.push(entry)
-                });
+                let max = BATCH_LEN.saturating_sub(self.late.heap.len()).max(1);
+                self.late.frees = cursor.catch_up(max, |entry| self.late.push(entry));
             }
             next = self.take_from_inbox();
         }

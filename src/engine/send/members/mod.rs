@@ -5,8 +5,8 @@
 //! (`dispatcher/joins.rs`). So a broadcast reaches each receiver that was a member when it was sent, unless the group
 //! removes that receiver. The lanes and their messages belong to the group's backlog (`lane/backlog/`).
 //!
-//! No user code runs under the lock: it is released before a pass is requested, a writer is woken, or a lane is dropped.
-//! A receiver that is dropped takes itself off the lists, so these are never its last owner.
+//! No user code runs under the lock: it is released before a pass is requested, a writer is woken, or a lane is
+//! dropped. A receiver that is dropped takes itself off the lists, so these are never its last owner.
 //!
 //! [`lists`] has what the lock protects.
 
@@ -386,8 +386,8 @@ impl GroupState {
         lists.get(id).map(|member| &member.endpoint).or(former).cloned()
     }
 
-    /// Releases the lock after the members have changed. Wakes the outboxes that wait for a free slot at any member, and
-    /// the writers that wait until there is none.
+    /// Releases the lock after the members have changed. Wakes the outboxes that wait for a free slot at any member,
+    /// and the writers that wait until there is none.
     fn unlock_and_wake_writers(&self, lists: Guard<'_, MemberLists>) {
         let mut parkers: SmallVec<[_; 4]> =
             lists.outbox_parkers.iter().filter_map(Weak::upgrade).collect();

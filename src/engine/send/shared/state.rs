@@ -194,8 +194,8 @@ impl<T: Send + 'static> QueueState<T> {
         Ok(producer.publish())
     }
 
-    /// Writes a value into a slot that is known to be free, publishes it, and returns the lane's flags. Returns the value
-    /// if the lane is closed.
+    /// Writes a value into a slot that is known to be free, publishes it, and returns the lane's flags. Returns the
+    /// value if the lane is closed.
     pub(super) fn publish(&mut self, value: T) -> Result<u32, T> {
         let Some(Writer { producer, .. }) = self.writer() else { return Err(value) };
         producer.push_if_open(value)?;
