@@ -145,6 +145,8 @@ fn a_pass_is_due_until_its_work_is_visible() {
         move || {
             let (due, is_sent, is_handed_out) = &*shared;
             if due.begin() {
+                // After a yield, loom does not show a thread the value that it has seen before.
+                is_handed_out.store(false, Relaxed);
                 is_handed_out.store(is_sent.load(Relaxed), Relaxed);
                 due.finish();
             }

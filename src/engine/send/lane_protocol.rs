@@ -113,9 +113,11 @@ pub(crate) fn finish_publish_locked<T: Send + 'static>(
 #[inline]
 pub(super) fn find_free_slot_and_pace<T>(producer: &mut Producer<T>) -> bool {
     let is_free = producer.find_free_slot();
-    let few = (producer.capacity() / 16).min(PACING_SLOTS_MAX);
+    // The look of a broadcaster also takes the lock of its group.
+    let cost = if producer.group_lane().is_some() { 4 } else { 1 };
+    let few = cost * (producer.capacity() / 16).min(PACING_SLOTS_MAX);
     if is_free && producer.free_slots() < few && Mechanism::Pacing.is_on() {
-        (0..PACING_PAUSES).for_each(|_| pause());
+        (0..cost as u32 * PACING_PAUSES).for_each(|_| pause());
     }
     is_free
 }

@@ -244,13 +244,23 @@ impl Cursor {
 }
 
 impl GroupBacklog {
-    /// Has skipping members ask under the lock, which the caller holds, before they read below this index.
-    pub(super) fn announce_loss(&self, below: u64) {
+    /// Has skipping members ask under the lock, which the caller holds, before they read below this index. Returns the
+    /// earlier one.
+    pub(super) fn announce_loss(&self, below: u64) -> u64 {
         // Relaxed, both: the lock admits one writer, and the fence orders the store.
-        if below > self.lost_below.load(Relaxed) {
+        let before = self.lost_below.load(Relaxed);
+        if below > before {
             self.lost_below.store(below, Relaxed);
             // Pairs with the fence in `begin_if_kept`.
             fence!("skip.sender.fence", SeqCst);
         }
+        before
+    }
+
+    /// Takes back the part of an announced loss that has not happened, so that members read those messages without the
+    /// lock.
+    pub(super) fn limit_loss(&self, below: u64) {
+        // Relaxed: each value covers all losses so far.
+        self.lost_below.store(below, Relaxed);
     }
 }

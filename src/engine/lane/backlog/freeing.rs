@@ -21,7 +21,8 @@ pub(in crate::engine::lane) enum Demand {
     Slot { position: u64, skip_to: u64 },
 }
 
-/// A plain member that holds the oldest slot of a lane. Until that moves, the writer need not take the lock.
+/// A member that has held the oldest slot of a lane for two looks, and cannot lose it. Until that moves, the writer
+/// need not take the lock.
 pub(in crate::engine::lane) struct Holder {
     cursor: Arc<Cursor>,
     index: u64,
@@ -37,7 +38,9 @@ pub(super) struct Hold {
 
 impl Holder {
     fn still_holds(&self) -> bool {
-        self.cursor.head().0 <= self.index
+        let (head, is_reading) = self.cursor.head();
+        head <= self.index
+            && (!self.cursor.skips() || is_reading && head == self.index)
             && !self.cursor.is_removed()
             && !self.cursor.is_finished()
     }
@@ -105,7 +108,8 @@ impl GroupLane {
 }
 
 impl State {
-    /// Frees what all members have passed. Returns the slowest one, if that is a plain member.
+    /// Frees what all members have passed. Returns no holder if that is anything: each look at the head of a moving
+    /// member slows it down.
     fn free_passed(&mut self, id: usize) -> Option<Holder> {
         let lane = &mut self.lanes[id];
         let (mut index, mut slowest) = (NO_INDEX, None);
@@ -114,13 +118,12 @@ impl State {
                 break;
             }
             if let Some(hold) = member.hold(lane).filter(|hold| hold.index < index) {
-                (index, slowest) = (hold.index, Some(&member.cursor));
+                (index, slowest) = (hold.index, hold.is_firm.then_some(&member.cursor));
             }
         }
+        let holder = slowest.filter(|_| index == lane.spans.first_index());
         lane.spans.free_below(index);
-        slowest
-            .filter(|cursor| !cursor.skips())
-            .map(|cursor| Holder { cursor: cursor.clone(), index })
+        holder.map(|cursor| Holder { cursor: cursor.clone(), index })
     }
 }
 
@@ -131,7 +134,7 @@ impl GroupBacklog {
         let lane = &mut lanes[id];
         let (oldest, mut kept_from) =
             (lane.spans.first_index(), lane.spans.index_at(skip_to - 1) + 1);
-        self.announce_loss(kept_from);
+        let lost_before = self.announce_loss(kept_from);
 
         for (_, member) in &*members {
             let is_safe = |hold: &Hold| {
@@ -142,9 +145,10 @@ impl GroupBacklog {
                 .filter(is_safe)
                 .map_or(kept_from, |hold| hold.index.min(kept_from));
             if kept_from == oldest {
-                return;
+                return self.limit_loss(lost_before);
             }
         }
+        self.limit_loss(lost_before.max(kept_from));
         for (_, member) in members.iter_mut().filter(|(_, member)| member.cursor.head().0 <= oldest)
         {
             member.lapped_until = records.end;

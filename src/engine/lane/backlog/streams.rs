@@ -8,13 +8,14 @@
 //! So a message whose send has returned is in the backlog, or in a lane that streams, or a pass is due
 //! (`board/due_pass.rs`). A look reads the streams, then whether a pass is due, and then the inbox.
 //!
-//! A stream **begins** with a run of a busy lane, unless members are parked, or read each message at once on the
-//! writer's own thread. Each member learns of it with that run.
+//! A stream **begins** with a run of a busy lane, unless members are parked and none is behind, or they read each
+//! message at once on the writer's own thread. Each member learns of it with that run.
 //! A pass **ends** all streams of the group when a member joins, parks, or has polled for long in vain: it sets their
 //! flags, passes a barrier, and reads their tails. That barrier is a fence if the writers pass fences. They do so for
 //! the first messages of a stream, unless their last stream was long.
 
 use super::lanes::{GroupLane, LaneEntry, LaneSource};
+use super::members::Attached;
 use super::{GroupBacklog, State};
 use crate::engine::lane::state::stall::FENCED_MESSAGES;
 use crate::sync::Ordering::Relaxed;
@@ -62,10 +63,9 @@ impl GroupBacklog {
 
     #[inline(never)]
     fn begin_stream(&self, state: &mut State, id: usize) -> bool {
+        let is_awaited = state.is_each_message_awaited();
         let lane = &mut state.lanes[id];
-        let has_parked =
-            state.attached.iter().take(SAMPLED_MEMBERS).any(|it| it.inbox.parker().has_waiter());
-        if has_parked || lane.is_dropped || self.needs_each_number(lane) {
+        if is_awaited || lane.is_dropped || self.needs_each_number(lane) {
             return false;
         }
         state.serial += 1;
@@ -126,6 +126,16 @@ impl State {
     fn is_read_here(&self) -> bool {
         let Some(first) = self.attached.first() else { return false };
         self.members[first.id].cursor.was_read_here(self.records.end)
+    }
+
+    /// Whether a member is parked, and the others keep up. On busy cores, only a stream lets a writer get ahead of the
+    /// members that it wakes.
+    fn is_each_message_awaited(&self) -> bool {
+        let sample = || self.attached.iter().take(SAMPLED_MEMBERS);
+        let is_parked = |member: &Attached| member.inbox.parker().has_waiter();
+        let has_read_all =
+            |member: &Attached| self.members[member.id].cursor.head().0 == self.records.end;
+        sample().any(is_parked) && sample().all(|member| is_parked(member) || has_read_all(member))
     }
 
     /// Ends the stream of a lane that has no further message.

@@ -183,6 +183,10 @@ impl<T> Producer<T> {
         group.looked_at = self.tail;
         let is_parked = matches!(demand, Demand::Slot { .. }) && state.parker().has_own_waiter();
         let head = state.head();
+        if !is_parked && !matches!(demand, Demand::Passed) && state.assigned() == head {
+            // No slot is free before its message has a number, and the thread that assigns it needs the lock.
+            return;
+        }
         let Some(free) =
             group.lane.free(demand, is_parked, &mut group.holder).filter(|&free| free > head)
         else {
