@@ -1,11 +1,9 @@
 //! A parked wait learns of each change of what it waits for, and its waker runs while no lock is held.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use mainspring::{Drive, Engine, Group, Idle, Merge, Receiver, TryRecvError, parts};
-use parking_lot::Mutex;
 use smol::stream::Stream;
 
 use crate::support::executors::{Hooked, counter, poll_once, poll_until_asleep};

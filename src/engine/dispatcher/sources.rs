@@ -89,7 +89,6 @@ impl Sources {
     }
 
     /// Takes over the sources of another shard.
-
     pub(super) fn absorb(&mut self, other: &mut Self, destinations: &NewIds, ready: &ReadySet) {
         let gates = self.gates.absorb(&mut other.gates);
         if other.serves_spinning && !std::mem::replace(&mut self.serves_spinning, true) {

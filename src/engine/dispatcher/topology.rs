@@ -49,7 +49,7 @@ impl Shutdown {
     fn close_change(self, change: &Change) {
         match change {
             Change::AddReceiver { inbox, .. } | Change::RemoveReceiver { inbox } => {
-                close_inbox(inbox)
+                close_inbox(inbox);
             }
             Change::AddMembers { .. }
             | Change::RemoveMembers { .. }

@@ -129,6 +129,7 @@ impl<T: Send + 'static> Sender<T> {
     /// # Errors
     ///
     /// If the group belongs to another engine. The error returns the sender.
+    #[expect(clippy::result_large_err, reason = "the broadcaster is just as large")]
     pub fn into_broadcaster(self, group: &Group<T>) -> Result<Broadcaster<T>, Self>
     where
         T: Clone + Sync,

@@ -126,11 +126,11 @@ fn a_member_that_is_behind_in_several_groups_gets_one_order() {
                 0 => read(random.usize(..20)),
                 1 => *feed = feed.clone(),
                 2 | 3 => {
-                    assert!(feed.group().leave(&address) && feed.group().join(&address).is_ok())
+                    assert!(feed.group().leave(&address) && feed.group().join(&address).is_ok());
                 }
                 4 => sent = engine.notify(&address, Notice::new(())).unwrap().wait().unwrap().get(),
                 5 if own.len() < capacity => {
-                    sent = own.send_stamped((sent + 1, true)).unwrap().get()
+                    sent = own.send_stamped((sent + 1, true)).unwrap().get();
                 }
                 _ => sent = feed.send_stamped((sent + 1, false)).unwrap().get(),
             }
@@ -151,9 +151,9 @@ fn kept_at_most(viewers: usize, mut feed: Broadcaster<Arc<()>>, is_shared: bool)
     };
     let most = (0..300).map(round).max().unwrap();
     if is_shared {
-        shared.reclaim()
+        shared.reclaim();
     } else {
-        feed.reclaim()
+        feed.reclaim();
     }
     assert_eq!(Arc::strong_count(&picture), 1);
     most
@@ -195,13 +195,13 @@ fn runs_and_batches_span_the_rings_of_a_lane() {
         let (mut sent, mut received) = (0, Vec::new());
         for most in 1..40 {
             let count = random.usize(..=most).min(128 - rx.len());
-            let mut values = (sent..sent + count as u64).map(|value| [value; 64]);
+            let values = (sent..sent + count as u64).map(|value| [value; 64]);
             sent += count as u64;
             match (seed % 3, random.bool()) {
                 (0, true) => assert_eq!(tx.send_batch(values).ok(), Some(count)),
-                (0, false) => values.try_for_each(|value| tx.try_send(value)).unwrap(),
+                (0, false) => values.for_each(|value| tx.try_send(value).unwrap()),
                 (1, true) => assert_eq!(feed.send_batch(values).ok(), Some(count)),
-                (1, false) => values.try_for_each(|value| feed.try_send(value)).unwrap(),
+                (1, false) => values.for_each(|value| feed.try_send(value).unwrap()),
                 (_, true) => assert_eq!(shared.send_batch(values).ok(), Some(count)),
                 (_, false) => shared
                     .try_reserve_many(count)

@@ -111,7 +111,7 @@ impl GroupBacklog {
             return false;
         }
 
-        for nth in scattered(among.map_or(state.members.capacity(), <[_]>::len)) {
+        for nth in scattered(among.map_or_else(|| state.members.capacity(), <[_]>::len)) {
             let member = among.map_or(nth, |members| members[nth]);
             while let Some(call) = held(state, member) {
                 state.add_call(call);

@@ -47,7 +47,7 @@ pub(super) use freeing::{Demand, Holder};
 pub(crate) use hand_out::HandedOut;
 pub(crate) use lanes::{GroupLane, LaneSource};
 pub(crate) use released::Released;
-pub(crate) use reports::{IsPassDue, LaneView};
+pub(crate) use reports::LaneView;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::OnceLock;
@@ -66,6 +66,10 @@ use records::Records;
 
 /// Beyond every broadcast.
 const NO_INDEX: u64 = u64::MAX;
+
+/// Whether a pass is due in the group's shard. If not, the backlog looks only at the lanes that stream, and can miss a
+/// message whose send has not returned.
+pub(crate) type IsPassDue<'a> = &'a dyn Fn() -> bool;
 
 /// The inboxes of a shard, as its holder has them.
 pub(crate) trait Inboxes {

@@ -3,14 +3,10 @@
 use super::cursor::Cursor;
 use super::lanes::{GroupLane, LaneEntry, LaneSource};
 use super::members::Member;
-use super::{GroupBacklog, State};
+use super::{GroupBacklog, IsPassDue, State};
 use crate::engine::lane::ring::AnyLane;
 use crate::engine::lane::state::LaneCounts;
 use crate::sync::Arc;
-
-/// Whether a pass is due in the group's shard. If not, the backlog looks only at the lanes that stream, and can miss a
-/// message whose send has not returned.
-pub(crate) type IsPassDue<'a> = &'a dyn Fn() -> bool;
 
 /// A lane, as it concerns one of its receivers.
 pub(crate) struct LaneView {
