@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use mainspring::{Broadcaster, Engine, Event, Merge, Notice, Receiver, Skipped, parts};
+use mainspring::{
+    Broadcaster, Drive, Engine, Event, Idle, Merge, Notice, Receiver, Skipped, parts,
+};
 
 use crate::support::{by_hand_with, repeats};
 
@@ -276,4 +278,23 @@ fn a_lane_does_not_concern_members_from_before_or_after_its_time() {
     assert_eq!((early.len(), late.len(), Arc::strong_count(&value)), (0, 0, 1));
     engine.run_until_idle();
     assert!(early.try_recv().unwrap_err().is_empty());
+}
+
+/// The dispatcher thread can meet a join in the pass for which the call waits.
+#[test]
+fn a_try_finds_its_broadcast_while_others_join() {
+    let engine = Engine::builder().drive(Drive::thread(Idle::Park)).build().unwrap();
+    let (mut feed, other) = (engine.group().broadcaster(), engine.group::<()>());
+    let mut merge = Merge::from(feed.group().subscribe());
+    let joins = repeats(20_000);
+    let visitor = std::thread::spawn(move || {
+        for _ in 0..joins {
+            drop(other.subscribe());
+        }
+    });
+    for value in (0_u64..).take_while(|_| !visitor.is_finished()) {
+        feed.send(value).unwrap();
+        assert_eq!(merge.try_recv().map(|it| it.1), Ok(value));
+    }
+    visitor.join().unwrap();
 }

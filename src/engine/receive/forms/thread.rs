@@ -155,8 +155,19 @@ impl Waiter {
         reader: &mut R,
         find: impl Fn(&mut R) -> Option<Next>,
     ) -> Option<Next> {
-        self.shard.as_ref()?.await_pass(|| reader.needs_pass());
+        let shard = self.shard.as_ref()?;
+        shard.await_pass(|| reader.needs_pass());
         reader.note(CallPhase::HasRunPass);
+
+        // A pass that meets a new change of the topology leaves its broadcasts to the next one.
+        let may_be_left = !shard.has_only_senders() && !shard.is_manual() && shard.is_pass_due();
+        let found = find(reader);
+        if found.is_some() || !may_be_left {
+            return found;
+        }
+        if reader.needs_pass() {
+            shard.pass_until(|| !(shard.is_pass_due() && reader.needs_pass()));
+        }
         find(reader)
     }
 

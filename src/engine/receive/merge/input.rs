@@ -56,6 +56,9 @@ pub(super) trait MergeInput<M>: Send + Sync {
     /// Whether the receiver's current run has a message left.
     fn has_more(&self) -> bool;
 
+    /// Whether the receiver was given something that it has not begun.
+    fn has_pending(&self) -> bool;
+
     /// Has the new messages of one source numbered, and finds whether there is anything to [peek](Self::peek) at.
     fn look(&mut self) -> Look;
 
@@ -211,6 +214,10 @@ where
 
     fn has_more(&self) -> bool {
         self.receiver.events.runs.has_more()
+    }
+
+    fn has_pending(&self) -> bool {
+        self.receiver.events.runs.has_pending()
     }
 
     fn look(&mut self) -> Look {

@@ -353,10 +353,14 @@ impl<M: 'static> InputSet<M> {
     /// Whether a pass can find something for one of the inputs, or moves the clock to the next message.
     pub(super) fn need_pass(&self, shard: &Shard) -> bool {
         let is_ahead = |Reverse((seq, _)): &Reverse<(u64, usize)>| *seq > self.watermark;
+        // A silent input can be a member of a group.
+        let has_other_work = || !shard.has_only_senders() && !shard.is_at_rest();
+        // The inboxes last: a pass may just have handed out a broadcast, and not yet have published the clock.
         self.heads.peek().is_some_and(is_ahead)
-            // A silent input can be a member of a group.
-|| !shard.has_only_senders() && !shard.is_at_rest() || self.silent.has_rung()
+            || has_other_work()
+            || self.silent.has_rung()
             || self.active().any(|state| state.input.needs_pass())
+            || self.idle.iter().any(|&index| self.inputs[index].input.has_pending())
     }
 
     /// Takes the next message, after [`select`](Self::select) has returned `Ready`.
