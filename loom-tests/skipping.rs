@@ -15,7 +15,7 @@ models! {
     a_skipping_member_keeps_the_newest_half, 5, 100;
     a_skipping_member_counts_the_runs_of_a_compaction, 2, 500;
     a_skipping_member_loses_no_slot_that_another_holds, 3, 1000;
-    a_broadcaster_wakes_to_skip_when_the_other_member_reads, 3, 1500;
+    a_broadcaster_wakes_to_skip_when_the_other_member_reads, 4, 1500;
     an_ended_lane_expires_beside_its_reader, 4, 200;
     a_member_that_has_left_reads_no_slot_that_is_written, 2, 500;
     a_lost_lane_is_released_beside_its_reader, 2, 400;
