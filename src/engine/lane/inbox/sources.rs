@@ -69,6 +69,11 @@ impl Inbox {
         self.closed_members.get_or_init(|| closed_members.clone());
     }
 
+    /// Whether the receiver has ever been a member.
+    pub(crate) fn has_joined_group(&self) -> bool {
+        self.closed_members.get().is_some()
+    }
+
     pub(super) fn count_closed_member(&self) {
         self.closed_members.get().inspect(|count| _ = count.add(1));
     }
