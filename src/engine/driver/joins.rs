@@ -100,9 +100,7 @@ impl Shard {
             lane.ring();
             lane.wake_receiver();
         }
-        // Only a pass closes the receiver, and a member may park again without one.
-        let is_unheard = is_last && !is_joined && inbox.has_joined_group();
-        if is_unheard || is_joined && (lane.has_gate() || lane.has_receiver_left()) {
+        if is_joined && (lane.has_gate() || lane.has_receiver_left()) {
             self.request_pass();
         }
     }

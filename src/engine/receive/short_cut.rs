@@ -152,6 +152,8 @@ impl<T: Send + 'static> EventReader<T> {
     #[inline(always)]
     fn may_have_any(&self) -> bool {
         let Self { runs, .. } = self;
-        runs.is_current_due() | runs.has_other_rung() | runs.has_pending() | self.is_closed()
+        // Only a pass closes the receiver. An earlier look can have taken the ring of the last sender, and run none.
+        let is_ending = runs.inbox().sources.have_ended() | self.is_closed();
+        runs.is_current_due() | runs.has_other_rung() | runs.has_pending() | is_ending
     }
 }
