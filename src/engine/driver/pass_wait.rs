@@ -75,10 +75,10 @@ impl Shard {
     ///
     /// Asks only once if the program runs the passes, or if they wait for forwarders.
     pub(crate) fn pass_until(&self, is_done: impl Fn() -> bool) {
-        let may_help = || !(self.is_manual() || self.is_follower() || self.is_poisoned());
         loop {
             self.await_pass(|| true);
-            let is_due = may_help() && self.live().board.description.needs_pass();
+            let is_due =
+                self.hands_out_all_in_a_pass() && self.live().board.description.needs_pass();
             if !is_due || is_done() {
                 return;
             }

@@ -225,14 +225,15 @@ impl<T: Send + 'static> EventReader<T> {
             && (std::mem::take(&mut is_found) || self.find_run_of_batch())
             && self.runs.seq_at_hand() <= Some(until)
         {
+            let count @ 1.. = self.limit_for_recalls(max - taken) else { continue };
             // A chunk takes longer to prepare than a single message takes in all.
             if self.runs.has_one_left() {
-                let Some((seq, value)) = self.take_from_run() else { continue };
+                let Some((seq, value)) = self.runs.take_from_run() else { continue };
+                self.last_seq = seq;
                 taken += 1;
                 f(seq, value);
                 continue;
             }
-            let count @ 1.. = self.limit_for_recalls(max - taken) else { continue };
             let mut last_seq = Local::of(&mut self.last_seq);
             let mut take = |seq, value| {
                 last_seq.value = seq;

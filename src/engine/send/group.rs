@@ -209,7 +209,7 @@ impl<T: Send + 'static> Group<T> {
     /// Returns the members, in the order in which they joined.
     pub fn members(&self) -> Vec<Address<T>> {
         let members = self.state.members_in_order();
-        members.iter().map(|(.., endpoint)| Address::new(self.shard(), endpoint)).collect()
+        members.iter().map(|member| Address::new(self.shard(), &member.endpoint)).collect()
     }
 
     /// Returns how many members there are.

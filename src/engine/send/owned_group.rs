@@ -58,8 +58,8 @@ impl<T: Send + 'static> Group<T> {
 
     /// Returns the listed members whose options pass a test.
     pub(crate) fn find_members(&self, test: impl Fn(MemberOptions) -> bool) -> Vec<Address<T>> {
-        let found = self.state.members_in_order().into_iter().filter(|(_, it, _)| test(*it));
-        found.map(|(.., endpoint)| Address::new(self.shard(), &endpoint)).collect()
+        let found = self.state.members_in_order().into_iter().filter(|it| test(it.options));
+        found.map(|member| Address::new(self.shard(), &member.endpoint)).collect()
     }
 
     /// Changes whether outboxes select a member, from their next message on.

@@ -17,7 +17,7 @@
 
 use once_cell::race::OnceBox;
 
-use super::ready_set::ReadySet;
+use super::ready_set::{ReadySet, bits};
 use crate::sync::atomic::AtomicU64;
 use crate::sync::{DOORBELL_KEYS, Ordering::Relaxed};
 
@@ -68,6 +68,17 @@ impl Doorbell {
         self.word.load(Relaxed) & !taken.watched | taken.word != 0
     }
 
+    /// Calls `each` with the keys that are set here or in `taken`, and takes none.
+    pub(crate) fn peek(&self, taken: &RungKeys, mut each: impl FnMut(u32)) {
+        // Relaxed: see `has_rung`.
+        let low_keys = (self.word.load(Relaxed) | taken.word) & !HIGH_KEYS;
+        bits(low_keys).for_each(|key| each(key as u32));
+        taken.high.iter().copied().for_each(&mut each);
+        if let Some(high_keys) = self.high_keys.get() {
+            high_keys.peek(|key| each(key as u32));
+        }
+    }
+
     /// Moves all bits to `keys`, which is empty.
     #[inline]
     pub(crate) fn take(&self, keys: &mut RungKeys) {
@@ -111,12 +122,7 @@ impl RungKeys {
     /// Returns the keys that follow the [first](Self::first), as far as they have a bit in the word.
     #[inline]
     pub(crate) fn later_low_keys(&self) -> impl Iterator<Item = usize> {
-        let mut word = self.word & self.word.wrapping_sub(1) & !HIGH_KEYS;
-        std::iter::from_fn(move || {
-            let key = (word != 0).then(|| word.trailing_zeros() as usize)?;
-            word &= word - 1;
-            Some(key)
-        })
+        bits(self.word & self.word.wrapping_sub(1) & !HIGH_KEYS)
     }
 
     /// Removes the [first](Self::first) key.

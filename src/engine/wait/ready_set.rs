@@ -99,6 +99,20 @@ impl ReadySet {
         }
     }
 
+    /// Calls `found` with each lane, and leaves it in the set. No other thread drains the set meanwhile.
+    pub(super) fn peek(&self, mut found: impl FnMut(usize)) {
+        // Relaxed: a caller that knows of a message has synchronised with its sender.
+        let set_bits = |word: &AtomicU64| bits(word.load(Relaxed));
+        for group in set_bits(&self.root) {
+            let Some(Group { word, leaves }) = self.groups().get(group) else { continue };
+            let Some(leaves) = leaves.get() else { continue };
+            for leaf in set_bits(word) {
+                set_bits(&leaves[leaf])
+                    .for_each(|lane| found((group * WIDTH + leaf) * WIDTH + lane));
+            }
+        }
+    }
+
     #[cold]
     fn drain_groups(&self, mut found: impl FnMut(usize)) {
         // Acquire: pairs with `set_ready`. Where a bit is set here, the word below is set, too.
@@ -116,7 +130,8 @@ impl ReadySet {
 }
 
 /// The positions of the bits that are set in a word.
-fn bits(mut word: u64) -> impl Iterator<Item = usize> {
+#[inline]
+pub(super) fn bits(mut word: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let lowest = word.trailing_zeros() as usize;
         (word != 0).then(|| {

@@ -1,12 +1,15 @@
 //! A call of a group costs nothing for the members, broadcasters and groups that merely exist.
 
 use std::sync::Arc;
+use std::task::Waker;
 
 use mainspring::{
-    Broadcaster, Drive, Engine, Event, Idle, Merge, Notice, Receiver, Skipped, parts,
+    Address, Broadcaster, Drive, Engine, Event, Idle, Merge, Notice, Outbox, Receiver, RecvError,
+    SharedReceiver, Skipped, parts,
 };
 
-use crate::support::{by_hand_with, repeats};
+use crate::support::executors::{now_or_never, poll_until_asleep};
+use crate::support::{by_hand_with, engines, repeats};
 
 /// Returns how many tails of lanes a call reads. Only a debug build counts them.
 fn reads_of(call: impl FnOnce()) -> u64 {
@@ -297,4 +300,132 @@ fn a_try_finds_its_broadcast_while_others_join() {
         assert_eq!(merge.try_recv().map(|it| it.1), Ok(value));
     }
     visitor.join().unwrap();
+}
+
+/// The worker's first look takes the sender's ring, and cannot run the pass.
+#[test]
+fn a_task_does_not_park_after_the_end_of_its_last_sender() {
+    let engine = Engine::new();
+    let (sender, mut member) = engine.channel();
+    let mut speaker = engine.group().broadcaster();
+    speaker.group().join(&member.address()).unwrap();
+    let silent = sender.clone();
+    speaker.send(1).unwrap();
+    let _group = speaker.group().clone();
+    drop((sender, speaker));
+    assert_eq!(read_all(&mut member), [1]);
+    poll_until_asleep(&mut member.recv_async(), Waker::noop());
+
+    let (address, worker) = (member.address(), member.into_shared());
+    let mut call = worker.recv_async();
+    parts::hold_shard(&address, || {
+        drop(silent);
+        assert_eq!(now_or_never(&mut call), None);
+    });
+    assert_eq!(now_or_never(&mut call), Some(Err(RecvError::Closed)));
+}
+
+/// Sends by random ones of many sources, in bursts, and compares `len` with the number of messages on their way.
+fn check_len<R>(
+    engine: &Engine,
+    receivers: usize,
+    combine: impl FnOnce(Vec<Receiver<u8>>) -> R,
+    len: fn(&R) -> usize,
+    receive: fn(&mut R) -> bool,
+) {
+    let receiver = |_| engine.options().inbox(4).receiver().unwrap();
+    let receivers = Vec::from_iter((0..receivers).map(receiver));
+    let mut random = fastrand::Rng::with_seed(1);
+    let source = |address: &Address<u8>, kind: usize| -> Box<dyn FnMut()> {
+        if kind == 0 {
+            let mut sender = engine.sender(address).unwrap();
+            Box::new(move || sender.send(0).unwrap())
+        } else if kind == 1 {
+            let mut broadcaster = engine.group().broadcaster();
+            broadcaster.group().join(address).unwrap();
+            Box::new(move || broadcaster.send(0).unwrap())
+        } else {
+            let mut outbox = engine.outbox();
+            let target = outbox.add(address).unwrap();
+            Box::new(move || outbox.send(target, 0).unwrap())
+        }
+    };
+    let addresses = Vec::from_iter(receivers.iter().map(Receiver::address));
+    let nth_source = |nth: usize| source(&addresses[nth % addresses.len()], nth % 3);
+    let mut sources = Vec::from_iter((0..210).map(nth_source));
+    let (mut reader, mut unread) = (combine(receivers), 0);
+
+    for step in 0..repeats(4_000) {
+        let nth = random.usize(..sources.len());
+        match random.u8(..16) {
+            0 => sources[nth] = nth_source(nth),
+            1 => _ = engine.run_until_idle(),
+            2..=9 if unread < 500 => {
+                let count = if step % 64 == 0 { 300 } else { random.usize(1..4) };
+                (0..count).for_each(|_| sources[nth]());
+                unread += count;
+            }
+            _ => unread -= (0..1 << random.u8(..7)).take_while(|_| receive(&mut reader)).count(),
+        }
+        // A count leaves traces by which the next one finds the same lanes.
+        if random.u8(..4) == 0 {
+            assert_eq!(len(&reader), unread, "at step {step}");
+        }
+    }
+}
+
+#[test]
+fn len_finds_each_message_among_many_silent_sources() {
+    for engine in engines().into_iter().take(2) {
+        check_len(&engine, 1, |mut all| all.remove(0), Receiver::len, |it| it.try_recv().is_ok());
+        let share = |mut all: Vec<Receiver<u8>>| all.remove(0).into_shared();
+        check_len(&engine, 1, share, SharedReceiver::len, |it| it.try_recv().is_ok());
+        for inputs in [2, 105] {
+            let merge = |all| Merge::<u8>::new(all).unwrap();
+            check_len(&engine, inputs, merge, Merge::len, |it| it.try_recv().is_ok());
+        }
+    }
+}
+
+#[test]
+fn an_outbox_that_follows_each_change_selects_as_a_new_one_does() {
+    let engine = Engine::new();
+    let (group, mut outbox) = (engine.group(), engine.outbox());
+    let _keeps_members_open = group.broadcaster();
+    let mut members = Vec::from_iter((0..40).map(|_| group.subscribe()));
+    let target = outbox.add_group(&group).unwrap();
+    let mut random = fastrand::Rng::with_seed(1);
+
+    for round in 0..120 {
+        for _ in 0..random.u8(1..4) {
+            let member = members.remove(random.usize(..members.len()));
+            member.keep_open().unwrap();
+            match random.u8(..4) {
+                0 => drop(member),
+                1 => member.close(),
+                2 => assert!(group.remove(&member.address())),
+                _ => {
+                    assert!(group.leave(&member.address()));
+                    group.join(&member.address()).unwrap();
+                    members.push(member);
+                }
+            }
+            members.resize_with(40, || group.subscribe());
+        }
+
+        // One turn for each member, in the order of joining.
+        (0..40).for_each(|turn| outbox.send_next(target, turn).unwrap());
+        let turns = Vec::from_iter(members.iter_mut().map(read_all));
+        assert!((0..40).all(|nth| turns[nth] == [(turns[0][0] + nth) % 40]), "{turns:?}");
+
+        if round % 30 == 29 {
+            let mut keys_by = |outbox: &mut Outbox, target| {
+                (0..200).for_each(|key| outbox.send_keyed(target, &key, key).unwrap());
+                Vec::from_iter(members.iter_mut().map(read_all))
+            };
+            let mut new = engine.outbox();
+            let new_target = new.add_group(&group).unwrap();
+            assert_eq!(keys_by(&mut outbox, target), keys_by(&mut new, new_target));
+        }
+    }
 }

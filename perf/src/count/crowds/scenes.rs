@@ -18,6 +18,7 @@ type Scene = fn(&Engine, usize) -> Outcome;
 pub(super) const ALL: &[(&str, Scene)] = &[
     ("quiet channels", channels),
     ("silent senders", senders),
+    ("silent outboxes", outboxes),
     ("silent broadcasters", broadcasters),
     ("reading members", reading_members),
     ("stuck skipping members", stuck_members),
@@ -116,10 +117,27 @@ fn senders(engine: &Engine, others: usize) -> Outcome {
         Ok(receiver.try_recv()?)
     })?;
     row("a sender that sends once").count(|| used_sender(&mut receiver).map(drop))?;
+    let receiver = receiver.into_shared();
+    row("len of a shared receiver").count(|| Ok(receiver.len()))?;
     row("Receiver::close").rounds(0, 1).may_grow("closes each sender").count(|| {
         receiver.close();
         Ok(())
     })
+}
+
+fn outboxes(engine: &Engine, others: usize) -> Outcome {
+    let mut receiver = engine.receiver();
+    let silent = crowd(others, || {
+        let mut outbox = engine.outbox();
+        let target = outbox.add(&receiver.address())?;
+        outbox.send(target, 0_u64)?;
+        receiver.try_recv()?;
+        Ok((outbox, target))
+    })?;
+
+    let (outbox, target) = &mut silent[0];
+    receiving!(receiver, outbox.send(*target, 1));
+    Ok(())
 }
 
 /// Counts how a member comes and goes. `resident` is a member that stays, and has nothing to read.
@@ -235,7 +253,9 @@ fn stuck_members(engine: &Engine, others: usize) -> Outcome {
     row("len of a stuck receiver").count(|| Ok(stuck[0].len()))?;
     row("try_recv of a stuck receiver").rounds(0, 64).count(|| Ok(stuck[0].try_recv()?))?;
     membership(engine, &group, &mut member)?;
+    // The backlog reads each member once in as many runs, so the row has to span these.
     row("a broadcaster that sends once")
+        .rounds(1_024, 10_240)
         .count(|| used_broadcaster(&group, &mut member).map(drop))?;
     closing(engine)
 }
@@ -347,6 +367,21 @@ fn group_target(engine: &Engine, others: usize) -> Outcome {
         outbox.try_send_next(target, 1)?;
         Ok(outbox.stamped()?)
     })?;
+    let mut last = group.subscribe();
+    row("subscribe, leave, send_next, len").rounds(4, 16).count(|| {
+        let left = std::mem::replace(&mut last, group.subscribe());
+        ensure(group.leave(&left.address()))?;
+        outbox.try_send_next(target, 1)?;
+        ensure(group.len() == others + 1)?;
+        Ok(outbox.stamped()?)
+    })?;
+    // A member closes with its last source.
+    row("the group's only broadcaster")
+        .rounds(1, 4)
+        .may_grow("begins and ends a source of each member")
+        .count(|| ensure(!group.broadcaster().is_closed()))?;
+
+    let _broadcaster = group.broadcaster();
     while members[0].try_recv().is_ok() {}
     membership(engine, &group, &mut members[0])
 }

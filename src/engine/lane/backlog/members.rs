@@ -235,6 +235,10 @@ impl Cursor {
         };
         // The group's last lane can have ended before the dispatcher knew the receiver.
         inboxes.close_if_abandoned(&member.inbox);
+        if member.inbox.is_closed() {
+            // It may have closed before the group has listed it.
+            member.inbox.count_closed_member();
+        }
         if !self.backlog.is_of_follower {
             member.hidden = Box::default();
         }

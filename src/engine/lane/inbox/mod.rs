@@ -120,6 +120,8 @@ pub(crate) struct Inbox {
     unhandled: OnceBox<Unhandled>,
     /// Set when the receiver joins a group: counts the members of the engine that have closed.
     closed_members: OnceLock<Arc<Count>>,
+    /// How many groups list the receiver. One that was dropped can still count.
+    pub(crate) memberships: Count,
 }
 
 #[derive(Default)]
@@ -179,6 +181,7 @@ impl Inbox {
             last_seq: AtomicU64::new(0),
             bookmarked_seq: AtomicU64::new(0),
             closed_members: OnceLock::new(),
+            memberships: Count::default(),
             has_had_two_lanes: AtomicBool::new(false),
         }
     }

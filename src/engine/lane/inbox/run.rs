@@ -104,6 +104,16 @@ impl Queued {
         }
     }
 
+    /// Returns the key of the lane or the membership. A gap has none.
+    pub(crate) fn key(&self) -> Option<u32> {
+        match *self {
+            Self::Run(Run { key, .. }) | Self::Bookmark { key, .. } | Self::Passed { key, .. } => {
+                Some(key)
+            }
+            Self::Lost(_) => None,
+        }
+    }
+
     /// Returns a number that no earlier entry of the same key exceeds.
     pub(crate) fn rank(&self) -> u64 {
         match *self {

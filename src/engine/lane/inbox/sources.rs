@@ -69,13 +69,13 @@ impl Inbox {
         self.closed_members.get_or_init(|| closed_members.clone());
     }
 
-    /// Whether the receiver has ever been a member.
-    pub(crate) fn has_joined_group(&self) -> bool {
-        self.closed_members.get().is_some()
-    }
-
-    pub(super) fn count_closed_member(&self) {
-        self.closed_members.get().inspect(|count| _ = count.add(1));
+    /// Has the groups look for closed members, if the receiver is one.
+    pub(in crate::engine::lane) fn count_closed_member(&self) {
+        if let Some(count) = self.closed_members.get()
+            && self.memberships.get() > 0
+        {
+            count.add(1);
+        }
     }
 
     /// Has the receiver take no further source. The caller then takes each lock under which a source joins.

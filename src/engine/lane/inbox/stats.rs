@@ -1,6 +1,6 @@
 //! What reports say about an inbox, read from the words that the dispatcher and the receiver share anyway.
 
-use super::{Inbox, LAP, LEN_MASK, MASKED, entry_at};
+use super::{Inbox, KEY_MASK, KEY_SHIFT, LAP, LEN_MASK, MASKED, Queued, entry_at};
 use crate::sync::Ordering::Relaxed;
 
 impl Inbox {
@@ -21,6 +21,24 @@ impl Inbox {
         // Relaxed: a report.
         len += self.overflow_len.load(Relaxed);
         (len, self.entries.len().max(len))
+    }
+
+    /// Calls `each` with the key of each entry that waits to be read. The receiver reads none meanwhile. Gives up, and
+    /// returns false, if the ring or the overflow queue has more than `max`.
+    pub(crate) fn peek_keys(&self, max: usize, each: &mut dyn FnMut(u32)) -> bool {
+        // Relaxed, both: a caller that knows of an entry has synchronised with its writer.
+        let (head, queued) = (self.head.load(Relaxed), self.overflow_len.load(Relaxed));
+        let is_ring_long = max < self.entries.len() && self.word_at(head + max as u64).is_some();
+        if is_ring_long || queued > max {
+            return false;
+        }
+
+        let words = (head..).take(self.entries.len()).map_while(|at| self.word_at(at));
+        words.for_each(|word| each(((word & KEY_MASK) >> KEY_SHIFT) as u32));
+        if queued > 0 {
+            self.lock_overflow().queue.iter().filter_map(Queued::key).for_each(each);
+        }
+        true
     }
 
     /// Returns the sequence number of the first message in an entry that was not read.

@@ -50,6 +50,10 @@ impl TakenRuns {
         self.runs.is_empty()
     }
 
+    pub(crate) fn keys(&self) -> impl Iterator<Item = u32> {
+        self.runs.iter().filter_map(Queued::key)
+    }
+
     pub(crate) fn pop(&mut self) -> Option<Queued> {
         let next = self.runs.pop_front();
         if self.frees_runs && self.runs.is_empty() {

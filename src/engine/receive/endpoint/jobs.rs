@@ -92,24 +92,7 @@ impl Jobs {
 
     /// A worker asks for its next job, on this thread.
     pub(crate) fn finish_last(&self, asker: Worker) {
-        let mut list = self.list.lock();
-        let oldest = |thread| {
-            let first = Job { worker: asker, thread, seq: Seq::ZERO };
-            list.begun
-                .range(first..)
-                .next()
-                .filter(|it| it.worker == asker && it.thread == thread)
-                .copied()
-        };
-        let last = oldest(THREAD.try_with(|it| it.id).ok()).or_else(|| oldest(None));
-        let mut finished: SmallVec<[_; 2]> = last.into_iter().collect();
-
-        // The jobs from before a move of the handle stand before and behind those with its present address.
-        let mut of_handle = list.begun.range(Job::all_of(asker.handle));
-        finished.extend(of_handle.by_ref().take_while(|job| job.worker != asker).copied());
-        finished.extend(of_handle.rev().take_while(|job| job.worker != asker).copied());
-        finished.iter().for_each(|job| _ = list.begun.remove(job));
-        drop(list);
+        let finished = self.list.lock().take_last(asker);
 
         finished.iter().for_each(|job| self.set_handled(job.seq));
         self.count_ended(finished.len());
@@ -144,6 +127,29 @@ impl Jobs {
     /// Returns how many of the receiver's messages are handled or lost.
     pub(super) fn ended(&self) -> u64 {
         self.list.lock().ended
+    }
+}
+
+impl JobList {
+    /// Takes the jobs that are finished because a worker asks again on this thread.
+    fn take_last(&mut self, asker: Worker) -> SmallVec<[Job; 2]> {
+        let mut of_handle = self.begun.range(Job::all_of(asker.handle));
+        let Some(&first) = of_handle.clone().next() else { return SmallVec::new() };
+        let oldest = |thread| {
+            let lowest = Job { worker: asker, thread, seq: Seq::ZERO };
+            // Most handles have one job, and need no second search.
+            let next =
+                if first >= lowest { Some(&first) } else { self.begun.range(lowest..).next() };
+            next.filter(|job| job.worker == asker && job.thread == thread).copied()
+        };
+        let last = oldest(THREAD.try_with(|it| it.id).ok()).or_else(|| oldest(None));
+        let mut finished: SmallVec<_> = last.into_iter().collect();
+
+        // The jobs from before a move of the handle stand before and behind those with its present address.
+        finished.extend(of_handle.by_ref().take_while(|job| job.worker != asker).copied());
+        finished.extend(of_handle.rev().take_while(|job| job.worker != asker).copied());
+        finished.iter().for_each(|job| _ = self.begun.remove(job));
+        finished
     }
 }
 

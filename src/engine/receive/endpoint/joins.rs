@@ -107,6 +107,7 @@ impl Endpoint {
             self.inbox.add_lane(incoming.runs_max());
         }
         state.lanes.insert(incoming);
+        state.fit_active_keys();
         Ok(key)
     }
 

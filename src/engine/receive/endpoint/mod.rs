@@ -12,8 +12,10 @@
 //! [`table`] has the table, [`incoming`] an entry, [`joins`] how lanes come and go, and [`close`] when the receiver
 //! closes. [`report`] has what the endpoint says about the receiver, and [`jobs`] what the workers of a shared one are
 //! doing. [`remainder`] has what a close waits for. [`watch`] is its list of the lanes without a bell.
+//! [`depth`] counts its unread messages.
 
 mod close;
+mod depth;
 mod incoming;
 mod jobs;
 mod joins;
@@ -28,7 +30,6 @@ pub(crate) use joins::OutgoingLane;
 pub(crate) use remainder::Remainder;
 pub(super) use watch::Watch;
 
-use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::{OnceLock, Weak};
 
@@ -39,8 +40,8 @@ use crate::engine::board::Sent;
 use crate::engine::driver::Shard;
 use crate::engine::error::{AddressError, NotifyError};
 use crate::engine::lane::{
-    AnyLane, Consumer, Cursor, ForwardedSeqs, Inbox, IsPassDue, LANES_MAX, Lane, LaneSource,
-    Notice, NoticeKeys, PendingNotice,
+    AnyLane, Consumer, Cursor, ForwardedSeqs, Inbox, LANES_MAX, Lane, LaneSource, Notice,
+    NoticeKeys, PendingNotice,
 };
 use crate::engine::trace::Label;
 use crate::engine::wait::Parker;
@@ -281,6 +282,7 @@ impl Endpoint {
         state.has_left = true;
         let held = self.held(&state);
         state.without_bell.clear();
+        state.active = None;
         let lanes = std::mem::take(&mut state.lanes).into_iter().map(|(_, lane)| lane).collect();
         drop(state);
         self.forwarded.clear();
@@ -377,7 +379,7 @@ impl Endpoint {
     fn has_other_news(&self, state: &TableState) -> bool {
         // The lane of a sender that has left without a message is not in the table any more.
         let may_close = state.lanes.is_empty() && self.generation() > 0;
-        may_close || !self.notices.lock().is_empty()
+        may_close || self.inbox.sources.have_ended() || !self.notices.lock().is_empty()
     }
 
     /// How often a lane or a notice has come or gone.
@@ -400,45 +402,6 @@ impl Endpoint {
         // A change of the table comes before this, or finds the relay.
         let _table = self.table.lock();
         self.inbox.parker().relay_to(merge, key);
-    }
-
-    /// Returns the [depth](Self::depth). A poll that follows finds these messages.
-    pub(super) fn len(&self, shard: &Shard) -> usize {
-        if shard.is_manual() {
-            return self.depth() as usize;
-        }
-        // No poll would find a broadcast whose writer is about to number it. So only the lanes that stream count.
-        let was_pass_due = Cell::new(false);
-        let depth = self.depth_if(&|| {
-            was_pass_due.set(was_pass_due.get() || shard.is_pass_due());
-            false
-        });
-        if !was_pass_due.get() {
-            return depth as usize;
-        }
-        shard.pass_until(|| !shard.is_pass_due());
-        self.depth_if(&|| false) as usize
-    }
-
-    /// How many messages were published for the receiver and not received.
-    pub(crate) fn depth(&self) -> u64 {
-        self.depth_if(&|| true)
-    }
-
-    fn depth_if(&self, is_pass_due: IsPassDue<'_>) -> u64 {
-        let state = self.table.lock();
-        // The lanes first: a message that leaves one meanwhile is counted twice, and not overlooked.
-        let mut in_lanes = 0;
-        // The first message of a lane counts when the lane has joined.
-        for (_, incoming) in state.lanes.iter().filter(|(_, it)| !it.state().is_unjoined()) {
-            let depth = incoming.counts(is_pass_due).depth();
-            if depth > 0 {
-                // Its sender may be about to ring.
-                incoming.state().ring();
-            }
-            in_lanes += depth;
-        }
-        in_lanes + if state.has_left { 0 } else { self.held(&state) }
     }
 }
 

@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 
 use super::incoming::Incoming;
 use crate::engine::receive::progress::ProgressCell;
+use crate::engine::receive::reader::KeySet;
 use crate::engine::wait::{Node, Stack};
 use crate::sync::{Arc, Guard, Mutex, lock_without_parking, shrink_table};
 
@@ -31,6 +32,8 @@ pub(super) struct TableState {
     pub(super) lanes: Slab<Incoming>,
     /// The keys of the receiver's own lanes that have no bit in the doorbell.
     pub(super) without_bell: BTreeSet<u32>,
+    /// With many lanes: where a [count](super::depth) collects the keys of the active ones. Empty otherwise.
+    pub(super) active: Option<Box<KeySet>>,
     /// The receiver has joined a group of a follower, whose lanes only a pass reads.
     pub(super) follows_group: bool,
     /// Messages received through lanes that were removed.
@@ -100,7 +103,10 @@ impl TableGuard<'_> {
     /// Frees the key of a lane, and returns the lane.
     pub(super) fn remove(&mut self, key: u32) -> Option<&Incoming> {
         let incoming = self.lanes.try_remove(key as usize)?;
-        shrink_table(&mut self.lanes);
+        if shrink_table(&mut self.lanes) {
+            self.active = None;
+        }
+        self.fit_active_keys();
         self.past_received += incoming.received();
         self.past_stalls += incoming.stalls();
         self.without_bell.remove(&key);

@@ -15,7 +15,7 @@ use crate::engine::lane::{Cursor, GroupBacklog, LaneSource, LaneState};
 use crate::sync::Arc;
 
 /// To read more tails than these costs about as much as a pass.
-const WATCHED_MAX: usize = 64;
+pub(super) const WATCHED_MAX: usize = 64;
 
 /// See the module's documentation.
 #[derive(Default)]
@@ -86,6 +86,11 @@ impl Watch {
     #[inline]
     pub(in crate::engine::receive) fn streams(&self) -> usize {
         self.streams
+    }
+
+    /// Returns the keys of the memberships with such streams.
+    pub(in crate::engine::receive) fn stream_keys(&self) -> impl Iterator<Item = u32> {
+        self.lanes.iter().filter_map(|lane| Some(lane.stream.as_ref()?.key))
     }
 
     /// Polls the streams of a group that have begun after the serial number `known`. Returns the next such number.

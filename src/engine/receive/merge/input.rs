@@ -50,6 +50,9 @@ pub(super) trait MergeInput<M>: Send + Sync {
     /// Whether the next message, which has this sequence number, may be returned.
     fn allows(&mut self, seq: u64) -> bool;
 
+    /// Returns how many messages the receiver has yet to read.
+    fn len(&self) -> usize;
+
     /// Whether a pass can find something for the receiver.
     fn needs_pass(&self) -> bool;
 
@@ -206,6 +209,10 @@ where
 
     fn allows(&mut self, seq: u64) -> bool {
         self.end.is_some() || self.receiver.events.allows(seq)
+    }
+
+    fn len(&self) -> usize {
+        self.receiver.len()
     }
 
     fn needs_pass(&self) -> bool {

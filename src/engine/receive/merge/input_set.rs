@@ -185,6 +185,20 @@ impl<M: 'static> InputSet<M> {
         self.past_missed + self.endpoints().map(|endpoint| endpoint.missed()).sum::<u64>()
     }
 
+    /// Returns how many messages the inputs have yet to read.
+    pub(super) fn unread(&self, shard: &Shard) -> usize {
+        // Such a pass can have a broadcast for a silent input.
+        if shard.allows_fast_path() && !shard.has_only_senders() && shard.is_pass_due() {
+            shard.pass_until(|| !shard.is_pass_due());
+        }
+        let mut unread = self.active().map(|state| state.input.len()).sum();
+        self.silent.peek_rung(|index| {
+            let silent = self.inputs.get(index).filter(|state| state.is_silent);
+            unread += silent.map_or(0, |state| state.input.len());
+        });
+        unread
+    }
+
     /// The inputs that are not silent.
     fn active(&self) -> impl Iterator<Item = &InputState<M>> {
         active(self.current, &self.heads, &self.idle).map(|index| &self.inputs[index])

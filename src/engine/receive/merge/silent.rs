@@ -59,6 +59,11 @@ impl SilentInputs {
         }
     }
 
+    /// Calls `each` once with the index of each input that has rung, and leaves the doorbell as it is.
+    pub(super) fn peek_rung(&self, mut each: impl FnMut(usize)) {
+        self.parker.doorbell.peek(&self.rung, |key| each(key as usize));
+    }
+
     /// Takes the index of an input that has become silent since the merge last parked.
     pub(super) fn pop_since_park(&mut self) -> Option<usize> {
         self.since_park.pop().map(|key| key as usize)

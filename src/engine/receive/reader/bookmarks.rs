@@ -38,6 +38,10 @@ impl LateEntries {
         self.heap.is_empty()
     }
 
+    pub(super) fn keys(&self) -> impl Iterator<Item = u32> {
+        self.heap.iter().filter_map(|late| late.0.key())
+    }
+
     pub(super) fn push(&mut self, entry: Queued) {
         self.heap.push(Late(entry));
     }

@@ -122,6 +122,31 @@ impl<T: Send + 'static> RunReader<T> {
         }
     }
 
+    /// Returns how many messages the receiver has yet to take out of its lanes.
+    pub(in crate::engine::receive) fn len(&self) -> usize {
+        self.endpoint.len(&self.shard, &|runs_max, each| self.peek_active_keys(runs_max, each))
+    }
+
+    /// Calls `each` with the keys of the lanes that may have news, or have a run that is not consumed. Leaves out the
+    /// own lanes without a bell. Gives up, and returns false, if the inbox has more than `runs_max` runs.
+    pub(in crate::engine::receive) fn peek_active_keys(
+        &self,
+        runs_max: usize,
+        each: &mut dyn FnMut(u32),
+    ) -> bool {
+        each(self.current_key());
+        self.parker.doorbell.peek(&self.rung, &mut *each);
+        if self.has_had_bell {
+            self.polled.keys().iter().copied().for_each(&mut *each);
+        }
+        self.watch
+            .stream_keys()
+            .chain(self.taken.keys())
+            .chain(self.late.keys())
+            .for_each(&mut *each);
+        self.inbox().peek_keys(runs_max, each)
+    }
+
     /// Has the senders ring, if all of them can. True if a heavy barrier has to follow.
     pub(in crate::engine::receive) fn request_rings(&mut self) -> bool {
         if self.watch.streams() > 0 && !self.inbox().serves_spinning() {

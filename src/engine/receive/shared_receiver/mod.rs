@@ -233,7 +233,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
 
     /// Returns how many messages were sent and not received yet, as of some moment during the call.
     pub fn len(&self) -> usize {
-        self.queue.address.endpoint.depth() as usize
+        self.queue.len()
     }
 
     /// Returns whether every message that was sent has been received.

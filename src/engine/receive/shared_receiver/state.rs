@@ -219,6 +219,12 @@ impl<T: Send + 'static> QueueState<T> {
         ended.inspect(|call| *call.outcome.lock() = Some(Ok(Err(error)))).collect()
     }
 
+    /// Returns how many messages have left their lanes, and have reached no caller. None while a thread serves, since
+    /// that can have one more.
+    pub(super) fn held(&self) -> Option<usize> {
+        self.receiver.is_some().then(|| self.offers.len() + self.returned.len())
+    }
+
     pub(super) fn has_offers(&self) -> bool {
         !self.offers.is_empty()
     }

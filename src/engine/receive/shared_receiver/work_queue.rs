@@ -93,6 +93,26 @@ impl<T: Send + 'static> WorkQueue<T> {
         Err(self.push_call(state, kind))
     }
 
+    /// Returns how many messages were sent, and have reached no caller.
+    pub(super) fn len(&self) -> usize {
+        let Address { shard, endpoint, .. } = &self.address;
+        // A waker that this thread runs while it serves must not wait for a pass.
+        if SERVED.get() == 0 && endpoint.has_many_lanes() {
+            // The lanes first: a message that leaves one meanwhile is counted twice, and not overlooked.
+            let in_lanes = endpoint.len(shard, &|runs_max, each| {
+                let state = self.state.lock();
+                state
+                    .receiver
+                    .as_ref()
+                    .is_some_and(|it| it.events.runs.peek_active_keys(runs_max, each))
+            });
+            if let Some(held) = self.state.lock().held() {
+                return in_lanes + held;
+            }
+        }
+        endpoint.depth() as usize
+    }
+
     /// Takes a message if that needs no wait, and no call waits for it.
     pub(super) fn take_at_once(self: &Arc<Self>) -> Option<(Seq, T)> {
         self.look(false).ok()?.ok()

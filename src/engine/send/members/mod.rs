@@ -26,6 +26,7 @@ use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
 use lists::MemberLists;
+pub(super) use lists::{Member, MemberUpdate};
 
 /// What the handles of a group share.
 pub(crate) struct GroupState {
@@ -310,15 +311,17 @@ impl GroupState {
         }
     }
 
-    /// Returns the members in the order in which they joined, each with its id and its options.
-    pub(crate) fn members_in_order(&self) -> Vec<(u64, MemberOptions, Arc<Endpoint>)> {
-        let lists = self.lock_without_closed();
-        let mut members: Vec<_> = lists.members().filter(|member| member.is_listed()).collect();
-        members.sort_unstable_by_key(|member| member.ordinal);
-        members
-            .into_iter()
-            .map(|member| (member.id, member.options, member.endpoint.clone()))
-            .collect()
+    /// Returns the members in the order in which they joined.
+    pub(super) fn members_in_order(&self) -> Vec<Member> {
+        self.lock_without_closed().all().joined
+    }
+
+    /// Returns how the members differ from those after the `known` number of changes, or else all members.
+    pub(super) fn member_update(&self, known: Option<u64>) -> MemberUpdate {
+        // With an owner, a change of one member can decide whether the others are selected.
+        let known = known.filter(|_| self.owner.get().is_none());
+        let changes = known.and_then(|known| self.lists.lock().changes_after(known));
+        changes.unwrap_or_else(|| self.lock_without_closed().all())
     }
 
     pub(super) fn count(&self, counts: impl Fn(MemberOptions) -> bool) -> usize {

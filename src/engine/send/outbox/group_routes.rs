@@ -5,7 +5,7 @@
 //! members is opened at the first message to all.
 //!
 //! The outbox must know the members before each message. It compares the group's generation, which costs a load while
-//! the members stay the same.
+//! the members stay the same. After a change of a large group, it reads only the members that have come or gone.
 //!
 //! **By key.** Each member has a weight for each key: a hash of both. The member with the greatest weight gets the
 //! message (rendezvous hashing: Thaler and Ravishankar, "Using name-based mappings to increase hit rates", 1998). So
@@ -14,22 +14,22 @@
 //! **In turn.** The next member whose lane has a free slot gets the message. If no lane has one, the outbox parks. All
 //! lanes to the members of a group have the same parker, so each member can wake the outbox.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::task::{Poll, ready};
 
 use super::Outbox;
 use super::any_box::AnyBox;
-use super::key_hash::{begin_mix, heaviest, mix};
+use super::member_routes::{MemberRoute, MemberRoutes};
 use super::target::{GroupTarget, Recipients, Target, TargetEntry, TargetLane, find_lane};
 use super::target_writer::{FreeEntry, Refusal, SendWaits, TargetWriter};
 use crate::engine::board::NewWriter;
 use crate::engine::driver::{Backpressure, Condition, Form, Policy, Unfinished};
 use crate::engine::error::{AddressError, Reason};
 use crate::engine::lane::{Lane, LaneState};
-use crate::engine::receive::Endpoint;
 use crate::engine::send::group::Group;
 use crate::engine::send::lane_protocol::detect_close;
+use crate::engine::send::members::MemberUpdate;
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, unique_id};
 
@@ -65,25 +65,13 @@ pub(super) struct GroupRoutes<T: Send + 'static> {
     group: Group<T>,
     /// The group's generation to which `members` belongs. `None` if the members must be read again.
     generation: Option<u64>,
-    members: Vec<MemberRoute<T>>,
-    /// Each member's part in the hash that is its weight for a key.
-    seeds: Vec<u64>,
-    /// The index of the member whose turn is next.
-    next: usize,
+    /// How many changes of the group `members` has. `None` if all members must be read.
+    change_count: Option<u64>,
+    members: MemberRoutes<T>,
     /// The lane to all members, once it was opened.
     to_all: Option<Target<T>>,
     /// Where the outbox waits for a free slot in the lane of any member.
     parker: Arc<Parker>,
-}
-
-struct MemberRoute<T> {
-    endpoint: Arc<Endpoint>,
-    lane: Arc<LaneState>,
-    /// The head of the lane, if the lane was full when the outbox last looked at it in turn.
-    full_at: Option<u64>,
-    /// The member is told the key of each message.
-    gets_keys: bool,
-    target: Target<T>,
 }
 
 /// Which member gets a message.
@@ -103,26 +91,25 @@ impl<T: Send + 'static> GroupRoutes<T> {
         Self {
             group,
             generation: None,
-            members: Vec::new(),
-            seeds: Vec::new(),
-            next: 0,
+            change_count: None,
+            members: MemberRoutes::new(),
             to_all: None,
             parker,
         }
     }
 
-    /// Returns the members that a selection allows, in order, as indices modulo the number of members. There must be
+    /// Returns the members that a selection allows, in order, as indices modulo the number of places. There must be
     /// members.
     #[inline(always)]
-    fn candidates(&self, selection: Selection) -> Range<usize> {
-        let count = self.members.len();
+    fn candidates(&mut self, selection: Selection) -> Range<usize> {
+        let count = self.members.places();
         match selection {
             Selection::Key(key) => {
-                let greatest = heaviest(key, &self.seeds);
+                let greatest = self.members.heaviest(key);
                 greatest..greatest + 1
             }
             Selection::Next => {
-                let first = self.wrap(self.next);
+                let first = self.wrap(self.members.next);
                 first..first + count
             }
         }
@@ -131,11 +118,12 @@ impl<T: Send + 'static> GroupRoutes<T> {
     /// Finds the next member whose lane has a free slot. While a lane stays full, passing over it takes one load.
     #[inline(always)]
     fn find_in_turn(&mut self, targets: &mut [TargetEntry]) -> Option<usize> {
-        let count = self.members.len();
-        let mut index = self.wrap(self.next);
+        let count = self.members.places();
+        let mut index = self.wrap(self.members.next);
         for _ in 0..count {
-            let member = &mut self.members[index];
-            if member.full_at.is_none_or(|head| head != member.lane.head()) {
+            if let Some(member) = self.members.get_mut(index)
+                && member.full_at.is_none_or(|head| head != member.lane.head())
+            {
                 let producer = &mut find_lane(targets, member.target)?.producer;
                 member.full_at = None;
                 if producer.has_free_slot() || detect_close(producer) {
@@ -148,10 +136,10 @@ impl<T: Send + 'static> GroupRoutes<T> {
         None
     }
 
-    /// An index modulo the number of members, most often without a division.
+    /// An index modulo the number of places, most often without a division.
     #[inline(always)]
     fn wrap(&self, index: usize) -> usize {
-        let count = self.members.len();
+        let count = self.members.places();
         index
             .checked_sub(count)
             .map_or(index, |rest| if rest < count { rest } else { rest % count })
@@ -161,8 +149,8 @@ impl<T: Send + 'static> GroupRoutes<T> {
     #[inline(always)]
     fn find_free(&self, candidates: Range<usize>, targets: &mut [TargetEntry]) -> Option<usize> {
         for index in candidates.map(|index| self.wrap(index)) {
-            if let Some(TargetLane { producer, .. }) =
-                find_lane(targets, self.members[index].target)
+            if let Some(member) = self.members.get(index)
+                && let Some(TargetLane { producer, .. }) = find_lane(targets, member.target)
                 && (producer.has_free_slot() || detect_close(producer))
             {
                 return Some(index);
@@ -174,7 +162,7 @@ impl<T: Send + 'static> GroupRoutes<T> {
     #[inline(always)]
     fn end_turn(&mut self, index: usize, selection: Selection) {
         if let Selection::Next = selection {
-            self.next = index + 1;
+            self.members.next = index + 1;
         }
     }
 
@@ -186,7 +174,8 @@ impl<T: Send + 'static> GroupRoutes<T> {
         targets: &mut [TargetEntry],
     ) -> Target<T> {
         self.end_turn(index, selection);
-        let MemberRoute { target, gets_keys, .. } = self.members[index];
+        let MemberRoute { target, gets_keys, .. } =
+            *self.members.get(index).expect("it has a free slot");
         if gets_keys && let Some(lane) = find_lane(targets, target) {
             lane.producer.set_key(match selection {
                 Selection::Key(key) => Some(key),
@@ -198,7 +187,7 @@ impl<T: Send + 'static> GroupRoutes<T> {
 
     /// Takes the targets of all lanes, so that the outbox can remove them.
     pub(super) fn take_targets(&mut self) -> Vec<Target<T>> {
-        let members = self.members.drain(..).map(|member| member.target);
+        let members = self.members.take_all().map(|member| member.target);
         members.chain(self.to_all.take()).collect()
     }
 }
@@ -249,8 +238,9 @@ impl<T: Send + 'static> Condition for FreeMember<'_, T> {
 impl<T: Send + 'static> Backpressure for FreeMember<'_, T> {
     fn for_each_full(&self, visit: &mut dyn FnMut(&LaneState)) {
         for index in self.candidates.clone() {
-            let target = self.routes.members[self.routes.wrap(index)].target;
-            visit(self.targets[usize::from(target.index)].state());
+            if let Some(member) = self.routes.members.get(self.routes.wrap(index)) {
+                visit(&member.lane);
+            }
         }
     }
 }
@@ -274,7 +264,9 @@ impl Outbox {
     ) -> Option<TargetWriter<'_, T>> {
         let Self { shard, log, log_tail, log_limit, targets, groups, .. } = self;
         let routes = groups.get_mut(group.index)?.routes::<T>(group.id)?;
-        if routes.generation != Some(routes.group.state.generation()) || routes.members.is_empty() {
+        if routes.generation != Some(routes.group.state.generation())
+            || routes.members.places() == 0
+        {
             return None;
         }
         if log_tail == log_limit {
@@ -285,7 +277,7 @@ impl Outbox {
             Selection::Key(_) => routes.candidates(selection).start,
             Selection::Next => routes.find_in_turn(targets)?,
         };
-        let MemberRoute { target, gets_keys: false, .. } = routes.members[first] else {
+        let MemberRoute { target, gets_keys: false, .. } = *routes.members.get(first)? else {
             return None;
         };
         let lane = find_lane(targets, target)?;
@@ -310,7 +302,7 @@ impl Outbox {
             self.refresh_members(group)?;
             let Self { shard, log, log_tail, log_limit, targets, groups, .. } = self;
             let routes = groups[group.index].routes::<T>(group.id).ok_or(Reason::UnknownTarget)?;
-            if routes.members.is_empty() {
+            if routes.members.places() == 0 {
                 // If the outbox was fenced, the members may have closed because of that.
                 let reason =
                     if log.state().is_revoked() { Reason::Fenced } else { Reason::NoMember };
@@ -408,32 +400,34 @@ impl Outbox {
     fn update_members<T: Send + 'static>(&mut self, group: GroupTarget<T>) -> Result<(), Reason> {
         let routes = self.routes(group)?;
         let parker = routes.parker.clone();
-        let mut current = routes.group.state.members_in_order();
+        let MemberUpdate { left, mut joined, change_count } =
+            routes.group.state.member_update(routes.change_count.take());
         // The members of a closed group leave one by one. Their keys must not move to those that are still there.
         if routes.group.state.is_closed() {
-            current.clear();
+            joined.clear();
         }
         // A lane to a skipping member alone would apply backpressure.
-        current.retain(|(.., endpoint)| !endpoint.inbox.skips());
-        let preferred = current.iter().map(|(_, options, _)| options.selectable).min();
-        current.retain(|(_, options, _)| Some(options.selectable) == preferred);
+        joined.retain(|member| !member.endpoint.inbox.skips());
+        let preferred = joined.iter().map(|member| member.options.selectable).min();
+        joined.retain(|member| Some(member.options.selectable) == preferred);
 
-        let mut known = VecDeque::from(std::mem::take(&mut routes.members));
-        let mut members = Vec::with_capacity(current.len());
-        let mut seeds = Vec::with_capacity(current.len());
+        // A receiver that is a member again keeps its lane, unless that was retired.
+        let by_receiver = |route: MemberRoute<T>| (route.receiver_id, route.target);
+        let mut unused: BTreeMap<_, _> = match left {
+            Some(left) => left
+                .into_iter()
+                .filter_map(|ordinal| routes.members.take(ordinal))
+                .map(by_receiver)
+                .collect(),
+            None => routes.members.take_all().map(by_receiver).collect(),
+        };
         let mut result = Ok(());
-        for (id, options, endpoint) in &current {
-            // Both lists have the order of joining. So a known member is at the front, behind those that have left.
-            let index = known.iter().position(|member| Arc::ptr_eq(&member.endpoint, endpoint));
-            // A receiver whose lane was retired may have joined again.
-            let is_fenced = self.log.state().is_revoked();
-            let index = index.filter(|&index| {
-                let lane = find_lane(&mut self.targets, known[index].target);
-                is_fenced || lane.is_none_or(|lane| !lane.producer.is_revoked())
-            });
-            let target = match index.and_then(|index| known.remove(index)) {
-                Some(member) => member.target,
-                None => match self.open_lane(endpoint, parker.clone()) {
+        for member in &joined {
+            let id = member.endpoint.id;
+            let is_kept = unused.get(&id).is_some_and(|&target| !self.is_retired(target));
+            let kept = is_kept.then(|| unused.remove(&id)).flatten();
+            let target =
+                match kept.map_or_else(|| self.open_lane(&member.endpoint, parker.clone()), Ok) {
                     Ok(target) => target,
                     Err(AddressError::TooMany) => {
                         result = Err(Reason::TooMany);
@@ -441,23 +435,21 @@ impl Outbox {
                     }
                     // The receiver was dropped or has closed meanwhile, so it is no member any more.
                     Err(_) => continue,
-                },
-            };
-            // A receiver that has left and joined again can have another id, and so another seed.
-            seeds.push(begin_mix(mix(*id)));
-            members.push(MemberRoute {
-                endpoint: endpoint.clone(),
-                lane: self.targets[usize::from(target.index)].state().clone(),
-                full_at: None,
-                gets_keys: options.gets_keys,
-                target,
-            });
+                };
+            let lane = self.targets[usize::from(target.index)].state().clone();
+            self.routes(group)?.members.push(member, target, lane);
         }
-        for member in known {
-            self.remove(member.target);
+
+        for target in unused.into_values() {
+            self.remove(target);
         }
-        let routes = self.routes(group)?;
-        (routes.members, routes.seeds) = (members, seeds);
+        self.routes(group)?.change_count = result.is_ok().then_some(change_count);
         result
+    }
+
+    /// Whether this lane alone was ended from outside, and not the whole outbox.
+    fn is_retired<T: Send + 'static>(&mut self, target: Target<T>) -> bool {
+        !self.log.state().is_revoked()
+            && find_lane(&mut self.targets, target).is_some_and(|lane| lane.producer.is_revoked())
     }
 }
