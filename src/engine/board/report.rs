@@ -162,12 +162,8 @@ pub(crate) trait AnyReceiver: Any + Send + Sync {
 
     /// The report. None if the receiver has gone. `outbox_index` finds the index of an outbox in the report.
     ///
-    /// With `asks_shard`, the call waits for a running pass if the engine has timestamps.
-    fn report(
-        &self,
-        asks_shard: bool,
-        outbox_index: &dyn Fn(&TargetLog) -> Option<usize>,
-    ) -> Option<ReceiverStats>;
+    /// The call waits for a running pass if the engine has timestamps.
+    fn report(&self, outbox_index: &dyn Fn(&TargetLog) -> Option<usize>) -> Option<ReceiverStats>;
 }
 
 /// The objects of a [`Registry`].

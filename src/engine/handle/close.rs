@@ -28,19 +28,17 @@
 //! **The drain** goes through the receivers, and waits for one after the other. `receive/endpoint/remainder.rs` says
 //! what wakes it. Threads and tasks take the same [steps](Step); a task yields between them.
 
-use std::collections::HashSet;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
 use std::time::Duration;
 
 use super::report::{Closing, Left};
-use crate::engine::board::{Alive, ReceiverStats};
+use crate::engine::board::Alive;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{CloseAttempt, Shard, TaskWait};
 use crate::engine::lane::LaneState;
 use crate::engine::receive::{Endpoint, Remainder};
-use crate::engine::stats::Stats;
 use crate::engine::trace;
 use crate::engine::wait::{Deadline, Parker};
 use crate::sync::{Arc, Sleep, back_off, cooperative};
@@ -180,13 +178,13 @@ impl<'a> Close<'a> {
             if Endpoint::all(shard).iter().all(|receiver| receiver.is_drained()) {
                 return Some(Vec::new());
             }
-            is_last.then(|| left_in(shard, &Stats::without_dispatcher(shard)))
+            is_last.then(|| left_in(shard))
         };
         let closing =
             match shard.try_close(self.has_stopped_senders, find_left, |left| self.report(left)) {
                 CloseAttempt::Closed(closing) => closing,
                 CloseAttempt::NotDrained => return None,
-                CloseAttempt::AlreadyClosed => self.report(left_in(shard, &Stats::of(shard))),
+                CloseAttempt::AlreadyClosed => self.report(left_in(shard)),
             };
         trace::closed(
             closing.clock,
@@ -273,12 +271,9 @@ fn parker_of(lane: &LaneState) -> Arc<Parker> {
 }
 
 /// The receivers that have not received everything, or have not handled it.
-fn left_in(shard: &Shard, stats: &Stats) -> Vec<Left> {
+fn left_in(shard: &Shard) -> Vec<Left> {
     let receivers = Endpoint::all(shard);
-    // The statistics lack a receiver that is leaving. It has to count its messages before their lanes are closed.
+    // The report lacks a receiver that is leaving. It has to count its messages before their lanes are closed.
     receivers.iter().for_each(|receiver| receiver.wait_until_discards_counted());
-    let unfinished: HashSet<u64> =
-        receivers.iter().filter(|it| it.is_unfinished()).map(|it| it.id).collect();
-    let is_left = |it: &&ReceiverStats| it.depth > 0 || unfinished.contains(&it.id);
-    stats.receivers.iter().filter(is_left).map(Left::of).collect()
+    receivers.iter().filter_map(|receiver| Left::at(receiver)).collect()
 }

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::engine::board::ReceiverStats;
 use crate::engine::clock::Seq;
+use crate::engine::receive::Endpoint;
 
 /// A report on a closed engine: what was not received, and why. Returned by [`Engine::close`](crate::Engine::close).
 ///
@@ -110,15 +110,17 @@ impl fmt::Display for Holder {
     }
 }
 
-impl Holder {
-    fn of(ReceiverStats { id, name, .. }: &ReceiverStats) -> Self {
-        Self { id: *id, name: name.clone() }
-    }
-}
-
 impl Left {
-    pub(super) fn of(stats @ &ReceiverStats { depth, lag, .. }: &ReceiverStats) -> Self {
-        let (receiver, held_by) = (Holder::of(stats), vec![Holder::of(stats)]);
-        Self { receiver, unread: lag, unnumbered: depth - lag, unfinished: depth == 0, held_by }
+    /// Returns what a receiver has left, if anything.
+    pub(super) fn at(endpoint: &Endpoint) -> Option<Self> {
+        let (all, numbered) = endpoint.left_unread();
+        let holder = || Holder { id: endpoint.id, name: endpoint.name.clone() };
+        (all > 0 || endpoint.is_unfinished()).then(|| Self {
+            receiver: holder(),
+            unread: numbered,
+            unnumbered: all - numbered,
+            unfinished: all == 0,
+            held_by: vec![holder()],
+        })
     }
 }

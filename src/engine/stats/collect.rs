@@ -14,21 +14,12 @@ use crate::engine::lane::{LaneCounts, TargetLog};
 impl Stats {
     /// Collects a report. With timestamps, it waits for the moment between two passes of each shard.
     pub(crate) fn of(shard: &Shard) -> Self {
-        Self::collect(shard, true)
-    }
-
-    /// Collects a report while the caller holds all shards. What only they know is missing.
-    pub(crate) fn without_dispatcher(shard: &Shard) -> Self {
-        Self::collect(shard, false)
-    }
-
-    fn collect(shard: &Shard, asks_shards: bool) -> Self {
         let logs = shard.engine.outboxes.all();
         let indexes: HashMap<_, _> =
             logs.iter().enumerate().map(|(index, log)| (log.id, index)).collect();
         let outbox_index = |log: &TargetLog| indexes.get(&log.id).copied();
         let all = shard.engine.receivers.all();
-        let reports = all.iter().filter_map(|it| it.report(asks_shards, &outbox_index));
+        let reports = all.iter().filter_map(|it| it.report(&outbox_index));
         let mut receivers: Vec<_> = reports.collect();
         name_blocking_receivers(&mut receivers);
         let outboxes = (logs.iter().enumerate())

@@ -2,8 +2,9 @@
 
 use super::cursor::Cursor;
 use super::lanes::{GroupLane, LaneEntry, LaneSource};
-use super::members::Member;
+use super::members::{Bookmark, Member};
 use super::{GroupBacklog, IsPassDue, State};
+use crate::engine::lane::inbox::{Queued, Run};
 use crate::engine::lane::ring::AnyLane;
 use crate::engine::lane::state::LaneCounts;
 use crate::sync::Arc;
@@ -103,7 +104,15 @@ impl Cursor {
             if self.is_removed() {
                 return;
             }
-            if self.skips() && self.may_have_lost(head) || !member.hidden.is_empty() {
+            let has_gaps = self.skips() && self.may_have_lost(head);
+            let records = || state.records.len() - state.records.find(head);
+            if has_gaps && member.hidden.is_empty() && records() < state.lanes.len() {
+                // Most lanes have nothing for the member.
+                state.walk(member, Bookmark { index: head, seq: 0 }, usize::MAX, |_, next| {
+                    let Queued::Run(Run { len, .. }) = next else { return };
+                    add(LaneCounts { sent: len.into(), assigned: len.into(), received: 0 });
+                });
+            } else if has_gaps || !member.hidden.is_empty() {
                 for (_, lane) in &state.lanes {
                     let Some(counts) = member.counts_in(lane) else { continue };
                     let end = counts.sent.min(lane.spans.assigned);

@@ -8,7 +8,7 @@
 //! So a message whose send has returned is in the backlog, or in a lane that streams, or a pass is due
 //! (`board/due_pass.rs`). A look reads the streams, then whether a pass is due, and then the inbox.
 //!
-//! A stream **begins** with a run of a busy lane, unless members are parked and none is behind, or one reads each
+//! A stream **begins** with a run of a busy lane, unless members are parked and none is behind, or they read each
 //! message at once on the writer's own thread. Each member learns of it with that run.
 //! A pass **ends** all streams of the group when a member joins, parks, or has polled for long in vain: it sets their
 //! flags, passes a barrier, and reads their tails. That barrier is a fence if the writers pass fences. They do so for
@@ -124,10 +124,8 @@ impl State {
     /// Whether a stream would neither let messages gather, nor move their steps to another thread.
     #[inline(always)]
     fn is_read_here(&self) -> bool {
-        let is_here =
-            |member: &Attached| self.members[member.id].cursor.was_read_here(self.records.end);
-        // The last member first: a writer that waits for a pipeline reads its last stage.
-        self.attached.last().is_some_and(is_here) || self.attached.first().is_some_and(is_here)
+        let Some(first) = self.attached.first() else { return false };
+        self.members[first.id].cursor.was_read_here(self.records.end)
     }
 
     /// Whether a member is parked, and the others keep up. On busy cores, only a stream lets a writer get ahead of the

@@ -176,15 +176,10 @@ impl<T> Consumer<T> {
         next_seq: impl FnOnce() -> Seq,
         lost: &mut Losses,
     ) -> Option<(Seq, T)> {
-        if self.head >= self.movable {
-            if !self.has_more() {
-                return None;
-            }
-            if self.cursor.is_some() {
-                return self.pop_cloned(next_seq, lost);
-            }
-            self.enter_ring();
+        if self.cursor.is_some() && self.has_more() {
+            return self.pop_cloned(next_seq, lost);
         }
+        self.leave_ended_ring();
         self.pop_moved(next_seq)
     }
 

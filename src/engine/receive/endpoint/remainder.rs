@@ -51,6 +51,22 @@ impl Endpoint {
         })
     }
 
+    /// Returns how many messages a close leaves unread, and how many of them have sequence numbers.
+    pub(crate) fn left_unread(&self) -> (u64, u64) {
+        let state = self.table.lock();
+        if state.has_left || state.is_internal {
+            return (0, 0);
+        }
+        let (mut unread, mut numbered) = (0, 0);
+        for (_, lane) in &state.lanes {
+            let counts = lane.counts(&|| true);
+            unread += counts.depth();
+            numbered += counts.assigned.saturating_sub(counts.received).min(counts.depth());
+        }
+        let held = self.held(&state);
+        (unread + held, numbered + held)
+    }
+
     /// Whether nothing is left to do about the messages that are out of the lanes.
     fn is_done_with_received(&self, state: &TableState) -> bool {
         if state.has_left {

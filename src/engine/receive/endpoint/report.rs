@@ -34,13 +34,9 @@ impl AnyReceiver for Endpoint {
         self.lanes().iter().filter(|it| it.state().has_bell()).for_each(|it| each(it.state()));
     }
 
-    fn report(
-        &self,
-        asks_shard: bool,
-        outbox_index: &dyn Fn(&TargetLog) -> Option<usize>,
-    ) -> Option<ReceiverStats> {
+    fn report(&self, outbox_index: &dyn Fn(&TargetLog) -> Option<usize>) -> Option<ReceiverStats> {
         let shard = self.shard.upgrade()?;
-        if asks_shard && shard.time_origin().is_some() && !shard.has_only_senders() {
+        if shard.time_origin().is_some() && !shard.has_only_senders() {
             // A broadcast, or a message of an outbox, has an age only when it is handed out.
             shard.request_pass_for_reserved();
         }
@@ -97,7 +93,7 @@ impl AnyReceiver for Endpoint {
 
         let age = |seq| shard.elapsed_since(shard.assigned_at(seq)?);
         stats.lag_time = shard.time_origin().and_then(|_| match oldest.filter(|_| !is_internal) {
-            Some(seq) => asks_shard.then(|| age(seq))?,
+            Some(seq) => age(seq),
             None => reserved_at.map_or(Some(Duration::ZERO), |at| shard.elapsed_since(at)),
         });
         Some(stats)

@@ -160,7 +160,7 @@ impl Waiter {
         reader.note(CallPhase::HasRunPass);
 
         // A pass that meets a new change of the topology leaves its broadcasts to the next one.
-        let may_be_left = !shard.has_only_senders() && !shard.is_manual() && shard.is_pass_due();
+        let may_be_left = shard.is_pass_due() && !shard.has_only_senders() && !shard.is_manual();
         let found = find(reader);
         if found.is_some() || !may_be_left {
             return found;
