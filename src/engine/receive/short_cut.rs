@@ -83,8 +83,8 @@ impl<T: Send + 'static> EventReader<T> {
             && !self.runs.has_pending()
     }
 
-    /// For a receiver that spins: waits as a loop over `try_recv` does, which is the shortest way to a single message. True
-    /// if the current lane has one then.
+    /// For a receiver that spins: waits as a loop over `try_recv` does, which is the shortest way to a single message.
+    /// True if the current lane has one then.
     #[inline(always)]
     pub(super) fn spin_for_single(&self) -> bool {
         spin_while(|| !self.runs.has_other_rung() && self.is_plainly_empty());

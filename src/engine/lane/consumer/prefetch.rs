@@ -22,6 +22,12 @@ impl<T> Consumer<T> {
         self.state().prefetch();
     }
 
+    /// Has the processor fetch the slot behind the last run. Most often, the next run of a stream begins there.
+    #[inline]
+    pub(crate) fn prefetch_behind_run(&self) {
+        self.lane.prefetch(self.granted);
+    }
+
     /// Has the processor fetch a later message than the one at `position`.
     #[inline(always)]
     pub(super) fn prefetch_ahead(&self, position: u64) {

@@ -224,6 +224,7 @@ impl LaneState {
     }
 
     /// Returns how many messages have their sequence numbers.
+    #[inline]
     pub(crate) fn assigned(&self) -> u64 {
         // Acquire: pairs with `set_assigned`: the runs of a group's lane are in the inboxes.
         self.receiver.assigned.load(ord!("lane.stamped.reclaim", Acquire))

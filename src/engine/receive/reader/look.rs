@@ -12,6 +12,7 @@
 //! Now and then the receiver sweeps for all other receivers, and runs a full pass for its lanes that do not ring.
 
 use super::RunReader;
+use crate::engine::driver::Pace;
 use crate::sync::spin_until;
 
 /// A receiver runs a full pass in place of every 64th step, if that is one of a broadcaster or an outbox, or if the
@@ -76,6 +77,13 @@ impl<T: Send + 'static> RunReader<T> {
             return if self.find_next() { Look::Found } else { Look::without_find(is_certain) };
         };
 
+        if let Some(current) = &self.current {
+            current.lane.prefetch_behind_run();
+        }
+        if self.leaves_steps && self.wait_for_other_step() && self.find_next() {
+            self.has_looked = false;
+            return Look::Found;
+        }
         if self.count_step(None) {
             self.has_looked = false;
             if self.shard.try_step(self.watch.source(lane)).is_none() {
@@ -95,10 +103,17 @@ impl<T: Send + 'static> RunReader<T> {
         if self.find_next() { Look::Found } else { Look::NeedsPass }
     }
 
-    /// Most likely, the shard's holder is another member that hands out the same message.
+    /// Most likely, another member hands out the same message. True if it has. The receiver then leaves the next step
+    /// to that member too, whose core has the cache lines of the shard.
     #[cold]
-    fn wait_for_other_step(&self) {
-        spin_until(|| self.has_pending());
+    fn wait_for_other_step(&mut self) -> bool {
+        let is_handed_out = spin_until(|| self.has_pending());
+        self.leaves_steps = is_handed_out
+            && self.pace() == Pace::AtOnce
+            && self.is_in_group()
+            && self.watch.streams() == 1
+            && !self.shard.spins();
+        is_handed_out
     }
 
     /// Counts a step: for the lane with a bell that has this key, or for another source. False if the receiver may run

@@ -59,6 +59,8 @@ pub(super) struct RunReader<T> {
     has_had_bell: bool,
     /// The last pause beside a stamped call has seen a stream of them.
     is_stamped_stream: bool,
+    /// Another thread has run the last step of a stream while the receiver has waited for it.
+    leaves_steps: bool,
     /// Set before the first use of `notice`, `taken` or `late`. Most receivers never read their cache lines.
     may_hold_back: bool,
     shard: Arc<Shard>,
@@ -138,6 +140,7 @@ impl<T: Send + 'static> RunReader<T> {
             was_parked: false,
             has_had_bell: false,
             is_stamped_stream: false,
+            leaves_steps: false,
             parker,
             watch: Watch::default(),
         };
