@@ -20,6 +20,7 @@ models! {
     a_poll_finds_a_lane_that_has_ended, 4, 200;
     a_poll_finds_what_the_clock_covers, 3, 50;
     a_poll_finds_what_the_length_counts, 3, 10;
+    a_length_among_many_lanes_counts_what_was_sent, 2, 5;
     rings_last_while_a_stream_is_parked, 2, 500;
     a_task_wakes_for_an_idle_lane_that_does_not_ring, 3, 1000;
     a_waiter_learns_of_a_lane_that_lists_itself, 3, 80;
@@ -110,6 +111,20 @@ fn a_poll_finds_what_the_length_counts() {
         assert_eq!(rx.try_recv().unwrap().1, 1);
     }
     drop(sender.join().unwrap());
+}
+
+/// The receiver reads only the lanes that have rung, or that its inbox names.
+fn a_length_among_many_lanes_counts_what_was_sent() {
+    let engine = engine(2, 2);
+    let ([mut first, mut tx, _current], mut rx) = known_lanes(&engine);
+    let _silent = [tx.clone(), tx.clone()];
+    first.send(1).unwrap();
+    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+    let len = rx.len();
+    assert!(len > 0);
+    (0..len).for_each(|_| assert_eq!(rx.try_recv().unwrap().1, 1));
+    let _tx = sender.join().unwrap();
+    assert_eq!(rx.len(), 2 - len);
 }
 
 /// After a long burst, rings last for one run. A `try_recv` takes that run before the sender has read its flags.

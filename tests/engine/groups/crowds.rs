@@ -359,7 +359,7 @@ fn check_len<R>(
         let nth = random.usize(..sources.len());
         match random.u8(..16) {
             0 => sources[nth] = nth_source(nth),
-            1 => _ = engine.run_until_idle(),
+            1 => engine.run_until_idle(),
             2..=9 if unread < 500 => {
                 let count = if step % 64 == 0 { 300 } else { random.usize(1..4) };
                 (0..count).for_each(|_| sources[nth]());
@@ -427,5 +427,32 @@ fn an_outbox_that_follows_each_change_selects_as_a_new_one_does() {
             let new_target = new.add_group(&group).unwrap();
             assert_eq!(keys_by(&mut outbox, target), keys_by(&mut new, new_target));
         }
+    }
+}
+
+#[test]
+fn an_outbox_frees_the_lane_of_a_dropped_member_that_no_key_selects() {
+    let engine = Engine::new();
+    let (group, mut outbox) = (engine.group(), engine.outbox());
+    let mut members = Vec::from_iter((0..20).map(|_| group.subscribe()));
+    let target = outbox.add_group(&group).unwrap();
+    outbox.send_keyed(target, &7, ()).unwrap();
+    members.retain(|member| !member.is_empty());
+    outbox.send_keyed(target, &7, ()).unwrap();
+    assert!(format!("{outbox:?}").contains("targets: 1,"), "{outbox:?}");
+}
+
+#[test]
+fn members_that_come_and_go_take_no_turns_from_the_others() {
+    for visitors in 1..=3 {
+        let engine = Engine::new();
+        let (group, mut outbox) = (engine.group(), engine.outbox());
+        let members = Vec::from_iter((0..64).map(|_| group.subscribe()));
+        let target = outbox.add_group(&group).unwrap();
+        for _ in 0..3 * (64 + visitors) {
+            let _visitors = Vec::from_iter((0..visitors).map(|_| group.subscribe()));
+            outbox.send_next(target, ()).unwrap();
+        }
+        assert!(members.iter().all(|member| member.len() == 3));
     }
 }

@@ -9,8 +9,9 @@ use super::watch::WATCHED_MAX;
 use super::{Endpoint, Incoming, TableState};
 use crate::engine::driver::Shard;
 use crate::engine::lane::IsPassDue;
-use crate::engine::receive::reader::KeySet;
-use crate::sync::COUNTED_LANES_MAX;
+
+/// With up to so many lanes, the count reads each.
+const COUNTED_LANES_MAX: usize = 4;
 
 /// Calls a function with the key of each active lane that the receiver knows of; some keys can come twice, or be
 /// vacant. It gives up, and returns false, if the receiver has more runs than the first argument.
@@ -32,8 +33,20 @@ impl Endpoint {
 
     /// Returns how many messages the lanes have for the receiver. A poll that follows finds them.
     pub(in crate::engine::receive) fn len(&self, shard: &Shard, active: ActiveKeys<'_>) -> usize {
+        self.len_without_pass(shard, active).unwrap_or_else(|| {
+            shard.pass_until(|| !shard.is_pass_due());
+            self.table.lock().depth(shard, active, &|| false) as usize
+        })
+    }
+
+    /// Returns the [number of messages](Self::len), unless a pass has to run first.
+    pub(in crate::engine::receive) fn len_without_pass(
+        &self,
+        shard: &Shard,
+        active: ActiveKeys<'_>,
+    ) -> Option<usize> {
         if shard.is_manual() {
-            return self.table.lock().depth_of_all(&|| true) as usize;
+            return Some(self.table.lock().depth_of_all(&|| true) as usize);
         }
 
         // No poll would find a broadcast whose writer is about to number it. So only the lanes that stream count.
@@ -48,13 +61,7 @@ impl Endpoint {
             needs_pass.set(shard.is_pass_due() || table.leaves_lanes_to_passes(shard));
         }
         let depth = table.depth(shard, active, &note_due_pass);
-        drop(table);
-        if !needs_pass.get() {
-            return depth as usize;
-        }
-
-        shard.pass_until(|| !shard.is_pass_due());
-        self.table.lock().depth(shard, active, &|| false) as usize
+        (!needs_pass.get()).then_some(depth as usize)
     }
 }
 
@@ -65,7 +72,7 @@ impl TableState {
             self.active = None;
         } else {
             let highest_key = self.lanes.capacity() as u32 - 1;
-            self.active.get_or_insert_with(Box::<KeySet>::default).reserve(highest_key);
+            self.active.get_or_insert_default().reserve(highest_key);
         }
     }
 

@@ -352,10 +352,11 @@ impl Endpoint {
 
     /// Whether a pass may find something for the receiver: a message, a notice, or the end of a source.
     pub(super) fn needs_pass(&self, shard: &Shard) -> bool {
-        self.table.try_lock().is_none_or(|table| {
-            self.has_other_news(&table)
-                || table.lanes.iter().any(|(_, lane)| lane.has_news(&|| shard.is_pass_due()))
-        })
+        self.inbox.sources.have_ended()
+            || self.table.try_lock().is_none_or(|table| {
+                self.has_other_news(&table)
+                    || table.lanes.iter().any(|(_, lane)| lane.has_news(&|| shard.is_pass_due()))
+            })
     }
 
     /// Whether a lane may have a message that no pass has handed out. Never waits.
@@ -379,7 +380,7 @@ impl Endpoint {
     fn has_other_news(&self, state: &TableState) -> bool {
         // The lane of a sender that has left without a message is not in the table any more.
         let may_close = state.lanes.is_empty() && self.generation() > 0;
-        may_close || self.inbox.sources.have_ended() || !self.notices.lock().is_empty()
+        may_close || !self.notices.lock().is_empty()
     }
 
     /// How often a lane or a notice has come or gone.

@@ -12,8 +12,7 @@ use smallvec::SmallVec;
 
 use super::incoming::Incoming;
 use crate::engine::receive::progress::ProgressCell;
-use crate::engine::receive::reader::KeySet;
-use crate::engine::wait::{Node, Stack};
+use crate::engine::wait::{KeySet, Node, Stack};
 use crate::sync::{Arc, Guard, Mutex, lock_without_parking, shrink_table};
 
 /// See the module's documentation.

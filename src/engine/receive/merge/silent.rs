@@ -12,8 +12,7 @@
 //! An input with a lane that streams is *polled*, as is the target of an outbox. If the merge has checked many
 //! polled inputs in vain, it asks their senders to ring.
 
-use crate::engine::receive::reader::KeySet;
-use crate::engine::wait::{Parker, RungKeys};
+use crate::engine::wait::{KeySet, Parker, RungKeys};
 use crate::sync::{Arc, POLLED_INPUTS_MAX, VAIN_CHECKS_MAX};
 
 /// See the module's documentation.

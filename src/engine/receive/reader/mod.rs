@@ -9,13 +9,12 @@
 //! | [`news`], [`own_runs`] | finding a lane with new messages; numbering those of a sender |
 //! | [`next_run`], [`gaps`] | the run or notice that comes next; what a skipping member has lost |
 //! | [`bookmarks`] | the runs of a member that has fallen behind |
-//! | [`lanes`], [`key_set`], [`run_seqs`] | the read ends of the lanes; sets of their keys; the numbers within a run |
+//! | [`lanes`], [`run_seqs`] | the read ends of the lanes; the numbers within a run |
 //! | [`pacing`] | letting the messages of a burst gather |
 //! | [`wake_ups`] | preparing the lanes for a park |
 
 mod bookmarks;
 mod gaps;
-mod key_set;
 mod lanes;
 mod look;
 mod news;
@@ -25,7 +24,6 @@ mod pacing;
 mod run_seqs;
 mod wake_ups;
 
-pub(super) use key_set::KeySet;
 pub(super) use look::Look;
 
 use super::endpoint::{Endpoint, Watch};
@@ -36,7 +34,7 @@ use crate::engine::lane::{
     Consumer, Inbox, InboxReader, LaneState, Losses, MessageRef, Notice, Peeked, PendingNotice,
     Queued, Released, Run, SenderFences, TakenRuns,
 };
-use crate::engine::wait::{Parker, RungKeys};
+use crate::engine::wait::{KeySet, Parker, RungKeys};
 use crate::sync::{Arc, Local};
 use bookmarks::LateEntries;
 use gaps::Gap;

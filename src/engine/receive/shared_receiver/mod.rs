@@ -1,10 +1,11 @@
 //! `SharedReceiver`: one receiver for several threads, a work queue.
 //!
-//! [`state`] has the calls that wait and their messages, and [`work_queue`] hands the messages out. [`future`] and
-//! [`batch`] have the calls of a task, and those for many messages.
+//! [`state`] has the calls that wait and their messages, and [`work_queue`] hands out those that a [`look`] finds.
+//! [`future`] and [`batch`] have the calls of a task, and those for many messages.
 
 mod batch;
 mod future;
+mod look;
 mod state;
 mod work_queue;
 

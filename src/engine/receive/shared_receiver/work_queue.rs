@@ -32,10 +32,7 @@ use futures_core::Stream;
 
 use super::state::{CallKind, Outcome, QueueState, Rank, RecvCall};
 use crate::engine::clock::Seq;
-use crate::engine::driver::Caller;
 use crate::engine::error::TryRecvError;
-use crate::engine::receive::forms::{Next, Reader};
-use crate::engine::receive::reader::Look;
 use crate::engine::receive::{Address, Receiver};
 use crate::sync::{self, Arc, Guard, Mutex, OFFER_TIME, drop_catching, unconstrained};
 
@@ -93,20 +90,19 @@ impl<T: Send + 'static> WorkQueue<T> {
         Err(self.push_call(state, kind))
     }
 
-    /// Returns how many messages were sent, and have reached no caller.
+    /// Returns how many messages were sent, and have reached no caller. Runs no pass, and so no waker.
     pub(super) fn len(&self) -> usize {
         let Address { shard, endpoint, .. } = &self.address;
-        // A waker that this thread runs while it serves must not wait for a pass.
-        if SERVED.get() == 0 && endpoint.has_many_lanes() {
+        if endpoint.has_many_lanes() {
             // The lanes first: a message that leaves one meanwhile is counted twice, and not overlooked.
-            let in_lanes = endpoint.len(shard, &|runs_max, each| {
+            let in_lanes = endpoint.len_without_pass(shard, &|runs_max, each| {
                 let state = self.state.lock();
                 state
                     .receiver
                     .as_ref()
                     .is_some_and(|it| it.events.runs.peek_active_keys(runs_max, each))
             });
-            if let Some(held) = self.state.lock().held() {
+            if let Some((in_lanes, held)) = in_lanes.zip(self.state.lock().held()) {
                 return in_lanes + held;
             }
         }
@@ -311,27 +307,6 @@ struct OfferTimer<T: Send + 'static>(Weak<WorkQueue<T>>);
 impl<T: Send + 'static> Wake for OfferTimer<T> {
     fn wake(self: Arc<Self>) {
         self.0.upgrade().inspect(WorkQueue::end_timer);
-    }
-}
-
-impl<T: Send + 'static> Receiver<T> {
-    /// Receives the next message if there is one, without waiting for the pass of another thread.
-    #[inline(always)]
-    fn try_recv_at_once(&mut self) -> Result<(Seq, T), TryRecvError> {
-        loop {
-            let Self { shard, events, .. } = self;
-            let look = events.look();
-            let mut next = (look == Look::Found).then_some(Next::Message);
-            next = next.or_else(|| events.find_message());
-            if next.is_none() && look == Look::NeedsPass {
-                shard.pass_for(Caller::Task, || events.needs_pass());
-                next = events.find_message();
-            }
-            next.ok_or(TryRecvError::Empty)?.expect_message()?;
-            if let Some(message) = events.take_from_run() {
-                return Ok(message);
-            }
-        }
     }
 }
 

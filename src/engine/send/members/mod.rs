@@ -428,7 +428,12 @@ impl AnyGroup for GroupState {
     fn note_dropped_member(&self, receiver: &Endpoint) {
         let mut lists = self.lists.lock();
         lists.former.remove(&receiver.id);
-        if lists.remove(receiver.id).is_some() && lists.len() == 0 {
+        if lists.remove(receiver.id).is_none() {
+            return;
+        }
+        // Outboxes free their lanes to it.
+        self.increment_generation();
+        if lists.len() == 0 {
             self.unlock_and_wake_writers(lists);
         }
     }

@@ -83,6 +83,11 @@ impl<T> MemberRoutes<T> {
         let place = self.places.binary_search_by_key(&ordinal, |place| place.ordinal).ok()?;
         let route = self.places[place].route.take()?;
         self.vacant += 1;
+        if place < self.next {
+            // As if the later routes had moved up. Otherwise a round would never end while members come and go.
+            let later = self.places.iter().skip(self.next);
+            self.next += 1 + later.take_while(|place| place.route.is_none()).count();
+        }
         if 2 * self.vacant >= self.places.len() {
             self.close_up();
         }

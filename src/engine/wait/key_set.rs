@@ -2,7 +2,7 @@
 
 /// A set of keys. A key can stay in it after its owner has gone, and then means the next owner.
 #[derive(Default)]
-pub(in crate::engine::receive) struct KeySet {
+pub(crate) struct KeySet {
     keys: Vec<u32>,
     /// By key, whether `keys` has it.
     has: Vec<bool>,
@@ -10,26 +10,26 @@ pub(in crate::engine::receive) struct KeySet {
 
 impl KeySet {
     #[inline]
-    pub(in crate::engine::receive) fn keys(&self) -> &[u32] {
+    pub(crate) fn keys(&self) -> &[u32] {
         &self.keys
     }
 
     /// Adds a key that was [reserved](Self::reserve).
     #[inline]
-    pub(in crate::engine::receive) fn insert(&mut self, key: u32) {
+    pub(crate) fn insert(&mut self, key: u32) {
         if !std::mem::replace(&mut self.has[key as usize], true) {
             self.keys.push(key);
         }
     }
 
     /// Allocates the memory that a later insertion of this key needs.
-    pub(in crate::engine::receive) fn reserve(&mut self, key: u32) {
+    pub(crate) fn reserve(&mut self, key: u32) {
         self.has.resize(self.has.len().max(key as usize + 1), false);
         self.keys.reserve(self.has.len() - self.keys.len());
     }
 
     /// Removes any one key.
-    pub(in crate::engine::receive) fn pop(&mut self) -> Option<u32> {
+    pub(crate) fn pop(&mut self) -> Option<u32> {
         self.keys.pop().inspect(|&key| self.has[key as usize] = false)
     }
 }
