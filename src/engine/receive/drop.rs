@@ -13,7 +13,7 @@
 use std::mem::needs_drop;
 
 use super::progress::Dependencies;
-use super::{Endpoint, Incoming, Receiver};
+use super::{Endpoint, Receiver};
 use crate::engine::board::AnyReceiver;
 use crate::engine::board::Change;
 use crate::engine::driver::Shard;
@@ -93,7 +93,7 @@ fn leave(
 
     // A close waits from here until the messages are counted. So no user code runs in between.
     let (incoming, held) = endpoint.leave(is_finished);
-    let cursors = || incoming.iter().filter_map(Incoming::cursor);
+    let cursors = || incoming.iter().filter_map(|(_, it)| it.cursor());
     let mut discarded =
         held + cursors().map(|it| it.counts(&|| shard.is_pass_due()).depth()).sum::<u64>();
     if discarded > 0 && endpoint.is_internal() {
@@ -102,7 +102,7 @@ fn leave(
     // Other members may still read the broadcasts: their writers drop them.
     let mut released: Vec<_> =
         cursors().map(|cursor| cursor.finish()).filter(|it| !it.is_empty()).collect();
-    let own_lanes = || incoming.iter().filter_map(Incoming::lane);
+    let own_lanes = || incoming.iter().filter_map(|(_, it)| it.lane());
     own_lanes().for_each(|lane| lane.state().set_receiver_gone());
     if own_lanes().next().is_some() {
         // Pairs with the light barrier of every sender: the sender sees RECEIVER_GONE, or the drain sees its message.

@@ -6,6 +6,9 @@ use super::{GroupBacklog, Inboxes, NO_INDEX, State};
 use crate::engine::lane::inbox::{InboxWriter, Queued, Run};
 use crate::sync::Guard;
 
+/// The inboxes of a large group are not in the cache. So the dispatcher fetches them so many members ahead.
+const MEMBERS_AHEAD: usize = 8;
+
 /// The locked backlog after a run. The attached members have yet to be woken.
 #[must_use = "parked members rely on it"]
 pub(crate) struct HandedOut<'a> {
@@ -166,6 +169,9 @@ impl State {
     #[inline(always)]
     fn write_to_attached(&mut self, lane: usize, run: Run, inboxes: &mut impl Inboxes) {
         for place in (0..self.attached.len()).rev() {
+            if let Some(later) = self.attached.get(place.wrapping_sub(MEMBERS_AHEAD)) {
+                later.inbox.prefetch_for_run();
+            }
             let member = &self.attached[place];
             if !member.try_write(run, inboxes) {
                 self.write_otherwise(place, lane, Run { key: member.key, ..run }, inboxes);

@@ -78,7 +78,7 @@ impl<T> Consumer<T> {
     }
 
     /// Returns how many of its next `len` messages a skipping member has lost. They are of one run.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn lost_ahead(&self, len: u32) -> u32 {
         let cursor = self.skipping_cursor().filter(|_| len > 0);
         cursor.map_or(0, |cursor| cursor.lost_from(self.head).min(len.into()) as u32)

@@ -27,6 +27,7 @@ pub(crate) use fences::SenderFences;
 
 use std::marker::PhantomData;
 use std::ops::Deref;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use super::backlog::Cursor;
 use super::inbox::Losses;
@@ -194,7 +195,8 @@ impl<T> Consumer<T> {
             self.skip_granted();
             return None;
         }
-        let message = self.lane.clone_at(cursor, &mut self.head, next_seq(), lost);
+        let message =
+            self.lane.clone_at(self.lane.clone_fn(), cursor, &mut self.head, next_seq(), lost);
         if member::notify(self.lane.state(), cursor, self.head) {
             self.owes_lanes = true;
         }
@@ -298,6 +300,7 @@ impl<T> Consumer<T> {
             return slots.len();
         };
         let skips = cursor.skips();
+        let clone = lane.clone_fn();
         for count in 0..len as usize {
             if !cursor.begin_read(head.value) {
                 drop(head);
@@ -305,8 +308,9 @@ impl<T> Consumer<T> {
                 return count;
             }
             // The cursor is not marked as reading while `f` runs: a member that is stuck there can be removed.
-            let (seq, value) = lane.clone_at(cursor, &mut head.value, next_seq(), lost);
+            let (seq, value) = lane.clone_at(clone, cursor, &mut head.value, next_seq(), lost);
             if skips {
+                std::hint::cold_path();
                 // Its broadcaster may wait for the clone, but not for `f`.
                 self.owes_lanes |= member::notify(lane.state(), cursor, head.value);
             }
@@ -362,40 +366,45 @@ impl<T> Consumer<T> {
 }
 
 impl<T> LaneRef<T> {
+    #[inline(always)]
+    fn clone_fn(&self) -> fn(&T) -> T {
+        self.clone.expect("a cursor is of a lane with members")
+    }
+
     /// Clones the message at a member's head, which is marked as READING, and publishes the next head.
     #[inline(always)]
-    fn clone_at(&self, cursor: &Cursor, head: &mut u64, seq: Seq, lost: &mut Losses) -> (Seq, T) {
-        let clone = self.clone.expect("a cursor is of a lane with members");
+    fn clone_at(
+        &self,
+        clone: fn(&T) -> T,
+        cursor: &Cursor,
+        head: &mut u64,
+        seq: Seq,
+        lost: &mut Losses,
+    ) -> (Seq, T) {
         // SAFETY: a run has named the message (I2). The cursor says READING at its position, so the producer does not
         // drop it (I4) until the head is published, which is after the last use of the reference.
         let value = unsafe { borrow_slot(self.slot(*head)) };
         // Before the clone, which may panic: it is not tried again.
-        *head += 1;
-        let guard = ReadGuard { cursor, lane: self.state(), head: *head, seq, lost };
-        let value = clone(value);
-        cursor.advance(guard.head);
-        std::mem::forget(guard);
+        let next = *head + 1;
+        *head = next;
+        // A guard would be written to the stack for each message.
+        let value = catch_unwind(AssertUnwindSafe(|| clone(value))).unwrap_or_else(|panic| {
+            end_failed_read(self.state(), cursor, next, seq, lost);
+            resume_unwind(panic)
+        });
+        cursor.advance(next);
         (seq, value)
     }
 }
 
-/// Ends the reading of a message if its `clone` panics.
-struct ReadGuard<'a> {
-    cursor: &'a Cursor,
-    lane: &'a LaneState,
-    head: u64,
-    seq: Seq,
-    lost: &'a mut Losses,
-}
-
-impl Drop for ReadGuard<'_> {
-    #[inline(always)]
-    fn drop(&mut self) {
-        self.lost.add(self.seq.get()..=self.seq.get());
-        self.cursor.advance(self.head);
-        // The next member or writer that ends drops a lane that is freed here.
-        _ = member::notify(self.lane, self.cursor, self.head);
-    }
+/// Ends the reading of a message whose `clone` has panicked.
+#[cold]
+#[inline(never)]
+fn end_failed_read(lane: &LaneState, cursor: &Cursor, head: u64, seq: Seq, lost: &mut Losses) {
+    lost.add(seq.get()..=seq.get());
+    cursor.advance(head);
+    // The next member or writer that ends drops a lane that is freed here.
+    _ = member::notify(lane, cursor, head);
 }
 
 /// Drops a message that counts as read and is still in its slot, also if its borrower panics.

@@ -186,6 +186,14 @@ impl Inbox {
         }
     }
 
+    /// Has the processor fetch the words that the dispatcher needs for a run.
+    #[inline(always)]
+    pub(super) fn prefetch_for_run(&self) {
+        prefetch(&raw const self.last_seq);
+        prefetch(&raw const self.entries);
+        prefetch(&raw const self.parker);
+    }
+
     /// Returns where the receiver waits.
     pub(crate) fn parker(&self) -> &Arc<Parker> {
         &self.parker

@@ -37,6 +37,7 @@ impl SourceCount {
     }
 
     /// Whether the last source has ended. If so, the caller finds the posts of all that have joined.
+    #[inline]
     pub fn have_ended(&self) -> bool {
         // Acquire: pairs with `end`.
         self.0.load(ord!("inbox.sources.read", Acquire)) == HAD_SOURCE

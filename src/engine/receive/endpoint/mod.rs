@@ -276,14 +276,14 @@ impl Endpoint {
     /// shared receiver has taken out of them, and has not passed on.
     ///
     /// A receiver that has closed and [is finished](Self::is_plain) has nothing to take, and waits for no other thread.
-    pub(crate) fn leave(&self, is_finished: bool) -> (Vec<Incoming>, u64) {
+    pub(crate) fn leave(&self, is_finished: bool) -> (Slab<Incoming>, u64) {
         let table = if is_finished { self.table.try_lock() } else { Some(self.table.lock()) };
-        let Some(mut state) = table else { return (Vec::new(), 0) };
+        let Some(mut state) = table else { return (Slab::new(), 0) };
         state.has_left = true;
         let held = self.held(&state);
         state.without_bell.clear();
         state.active = None;
-        let lanes = std::mem::take(&mut state.lanes).into_iter().map(|(_, lane)| lane).collect();
+        let lanes = std::mem::take(&mut state.lanes);
         drop(state);
         self.forwarded.clear();
         (lanes, held)
