@@ -28,6 +28,7 @@ impl Inbox {
     }
 
     pub(super) fn publish_bookmarks(&self, overflow: &Overflow) {
+        self.caught_up_seq.set(overflow.caught_up_seq);
         let seq = if overflow.bookmarks > 0 { u64::MAX } else { overflow.caught_up_seq };
         // Relaxed: the floor releases a new bookmark, and each later value covers its broadcasts.
         self.bookmarked_seq.store(seq, Relaxed);
@@ -42,7 +43,8 @@ impl Inbox {
 
     /// Returns the [last sequence number](Self::last_seq), without the broadcasts behind the bookmarks.
     pub(crate) fn last_known_seq(&self) -> u64 {
-        self.lock_overflow().caught_up_seq.max(self.last_entry_seq()).max(self.notices.last_seq())
+        // Without the lock: a report that is suspended must not stop the passes.
+        self.caught_up_seq.get().max(self.last_entry_seq()).max(self.notices.last_seq())
     }
 }
 

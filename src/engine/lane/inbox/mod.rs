@@ -117,6 +117,8 @@ pub(crate) struct Inbox {
     /// Where the receiver waits.
     parker: Arc<Parker>,
     overflow: Mutex<Overflow>,
+    /// A copy of the number in `overflow`, for [`last_known_seq`](Self::last_known_seq).
+    caught_up_seq: Count,
     unhandled: OnceBox<Unhandled>,
     /// Set when the receiver joins a group: counts the members of the engine that have closed.
     closed_members: OnceLock<Arc<Count>>,
@@ -182,6 +184,7 @@ impl Inbox {
             bookmarked_seq: AtomicU64::new(0),
             closed_members: OnceLock::new(),
             memberships: Count::default(),
+            caught_up_seq: Count::default(),
             has_had_two_lanes: AtomicBool::new(false),
         }
     }
