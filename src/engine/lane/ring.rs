@@ -199,20 +199,10 @@ impl<T> Lane<T> {
     }
 
     /// Returns the slot of a position. The slots must have been allocated.
-    fn slot(&self, position: u64) -> &Slot<T> {
+    pub(super) fn slot(&self, position: u64) -> &Slot<T> {
         let Memory { slots, rings } = self.memory();
         let ring = rings.find(position);
         &slots[ring.offset + (position as usize & (ring.len - 1))]
-    }
-
-    /// Moves the message out of a slot that several members have read by reference.
-    ///
-    /// # Safety
-    ///
-    /// See [`read_slot`]. No reference to the message is left.
-    pub(super) unsafe fn read_exclusive(&self, position: u64) -> T {
-        // SAFETY: the caller promises that the slot holds a message, to which there is no reference.
-        self.slot(position).with_mut(|slot| unsafe { slot.cast::<T>().read() })
     }
 
     /// Moves the message at a position out.
@@ -317,6 +307,17 @@ impl<T> Deref for LaneRef<T> {
 pub(super) unsafe fn read_slot<T>(slot: &Slot<T>) -> T {
     // SAFETY: the caller promises that the slot holds a message of its own.
     slot.with(|slot| unsafe { slot.cast::<T>().read() })
+}
+
+/// Moves the message out of a slot that several members have read by reference.
+///
+/// # Safety
+///
+/// See [`read_slot`]. No reference to the message is left.
+#[inline(always)]
+pub(super) unsafe fn read_exclusive<T>(slot: &Slot<T>) -> T {
+    // SAFETY: the caller promises that the slot holds a message, to which there is no reference.
+    slot.with_mut(|slot| unsafe { slot.cast::<T>().read() })
 }
 
 /// Borrows the message in a slot.

@@ -8,7 +8,7 @@ use std::mem::needs_drop;
 use super::Producer;
 use crate::engine::lane::backlog::{Demand, GroupLane, Holder};
 use crate::engine::lane::growth::Rings;
-use crate::engine::lane::ring::Memory;
+use crate::engine::lane::ring::{Lane, Memory, read_exclusive};
 use crate::sync::{PAGE_LEN, UnsafeCell, drop_catching, resume_panic};
 
 /// Old broadcasts are dropped after so many further ones. A look reads each member, so a large group has fewer.
@@ -197,9 +197,14 @@ impl<T> Producer<T> {
         if !needs_drop::<T>() {
             return;
         }
+        // Only a message of an earlier ring needs a search for its ring.
+        let slots = (head..free).map(|position| match position >= self.ring_start {
+            true => self.lane.slot(position),
+            false => Lane::slot(&self.lane, position),
+        });
         // SAFETY: the slot holds a message (I1) that has its sequence number, and that every member has passed or will
         // never read (I4). So it belongs to the only producer. The head has just been moved past it.
-        let messages = (head..free).map(|position| unsafe { self.lane.read_exclusive(position) });
+        let messages = slots.map(|slot| unsafe { read_exclusive(slot) });
         let mut panic = None;
         match old {
             Some(old) => old.extend(messages),
