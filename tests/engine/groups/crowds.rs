@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::task::Waker;
+use std::time::Duration;
 
 use mainspring::{
     Address, Broadcaster, Drive, Engine, Event, Idle, Merge, Notice, Outbox, Receiver, RecvError,
@@ -455,4 +456,15 @@ fn members_that_come_and_go_take_no_turns_from_the_others() {
         }
         assert!(members.iter().all(|member| member.len() == 3));
     }
+}
+
+#[test]
+fn an_outbox_reports_a_closed_engine_also_after_its_members_have_changed() {
+    let engine = Engine::new();
+    let (group, mut outbox) = (engine.group(), engine.outbox());
+    let [dropped, _stays] = [group.subscribe(), group.subscribe()];
+    let target = outbox.add_group(&group).unwrap();
+    drop(dropped);
+    assert!(engine.close(Duration::ZERO).is_clean());
+    assert!(outbox.try_send_next(target, ()).unwrap_err().is_closed());
 }

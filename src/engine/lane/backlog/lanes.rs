@@ -112,7 +112,10 @@ impl GroupBacklog {
             spans.reserve(self.capacity);
         }
         if state.lanes.capacity() == 0 {
+            // Many groups have one lane, and an empty list would grow to four.
             state.lanes.reserve_exact(1);
+            state.streams.reserve_exact(1);
+            state.calls.reserve_exact(1);
         }
         let id = state.lanes.insert(LaneEntry {
             spans,

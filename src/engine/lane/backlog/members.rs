@@ -199,6 +199,7 @@ impl Cursor {
         if state.members.capacity() == 0 {
             // Many groups have one member, and an empty table would grow to four.
             state.members.reserve_exact(1);
+            state.attached.reserve_exact(1);
         }
         let id = state.members.insert(Member {
             cursor: self.clone(),

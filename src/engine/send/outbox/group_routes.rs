@@ -303,9 +303,14 @@ impl Outbox {
             let Self { shard, log, log_tail, log_limit, targets, groups, .. } = self;
             let routes = groups[group.index].routes::<T>(group.id).ok_or(Reason::UnknownTarget)?;
             if routes.members.places() == 0 {
-                // If the outbox was fenced, the members may have closed because of that.
-                let reason =
-                    if log.state().is_revoked() { Reason::Fenced } else { Reason::NoMember };
+                // The members may have closed because the outbox was fenced, or the engine was closed.
+                let reason = if log.state().is_revoked() {
+                    Reason::Fenced
+                } else if shard.is_closing() {
+                    Reason::Closed
+                } else {
+                    Reason::NoMember
+                };
                 return Poll::Ready(Err(reason.into()));
             }
             let mut entry = FreeEntry { log, tail: *log_tail, limit: log_limit };
