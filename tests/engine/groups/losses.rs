@@ -36,9 +36,12 @@ fn a_paused_member_loses_nothing_until_the_lane_is_full_and_then_keeps_the_newes
 
 #[test]
 fn a_failed_try_send_costs_a_skipping_member_nothing() {
-    for capacity in [1, 8] {
+    // The broadcaster tries to skip only if the first holder that it finds is the skipping one.
+    for (capacity, is_stuck_first) in [(1, true), (8, true), (1, false), (8, false)] {
         let group = group_of(&Engine::new(), capacity as usize);
-        let (_stuck, mut chart) = (group.subscribe(), group.subscribe_skipping());
+        let early = is_stuck_first.then(|| group.subscribe());
+        let mut chart = group.subscribe_skipping();
+        let _stuck = early.unwrap_or_else(|| group.subscribe());
         let mut feed = group.broadcaster();
         feed.send_batch(0..capacity).unwrap();
         assert!(feed.try_send(capacity).unwrap_err().is_full());
