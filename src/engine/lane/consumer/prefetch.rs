@@ -1,7 +1,7 @@
 //! Prefetches of the slots that a receiver reads soon. Their cache lines are with the sender's core.
 //!
 //! A stream fetches only granted messages. The sender may still write to other lines, and would have to get them back.
-//! A member fetches none, because its time goes to its cursor.
+//! Within a run, a member fetches none, because its time goes to its cursor.
 //!
 //! A stream's sender does not prefetch its slots for writing: that needs inline assembly, and slows polling loops.
 

@@ -31,7 +31,7 @@ pub(super) struct TableState {
     pub(super) lanes: Slab<Incoming>,
     /// The keys of the receiver's own lanes that have no bit in the doorbell.
     pub(super) without_bell: BTreeSet<u32>,
-    /// With many lanes: where a [count](super::depth) collects the keys of the active ones. Empty otherwise.
+    /// With many lanes: where a [count](super::depth) collects the keys of the active ones. Empty between counts.
     pub(super) active: Option<Box<KeySet>>,
     /// The receiver has joined a group of a follower, whose lanes only a pass reads.
     pub(super) follows_group: bool,
