@@ -109,7 +109,16 @@ impl MemberLists {
         self.joined += 1;
     }
 
-    pub(super) fn insert(&mut self, member: Member) {
+    /// Changes a member in place, so that the group hears of a close meanwhile. False if there is no such member.
+    pub(super) fn set_selectable(&mut self, receiver_id: u64, selectable: Selectable) -> bool {
+        let Some(member) = self.members.get_mut(&receiver_id) else { return false };
+        self.unlisted -= usize::from(!member.is_listed());
+        member.options.selectable = selectable;
+        self.unlisted += usize::from(!member.is_listed());
+        true
+    }
+
+    fn insert(&mut self, member: Member) {
         self.unlisted += usize::from(!member.is_listed());
         member.endpoint.inbox.memberships.add(1);
         self.note_change(&member);

@@ -347,9 +347,9 @@ impl GroupState {
 
     pub(super) fn set_selectable(&self, endpoint: &Arc<Endpoint>, selectable: Selectable) {
         let mut lists = self.lists.lock();
-        let Some(mut member) = lists.remove(endpoint.id) else { return };
-        member.options.selectable = selectable;
-        lists.insert(member);
+        if !lists.set_selectable(endpoint.id, selectable) {
+            return;
+        }
         self.increment_generation();
         self.unlock_and_wake_writers(lists);
     }
