@@ -29,6 +29,7 @@ models! {
     the_end_of_a_stream_on_fences_misses_no_broadcast, 3, 10;
     a_silent_member_of_a_merge_misses_no_broadcast, 2, 10;
     a_lane_grows_beside_its_receiver, 2, 10;
+    a_full_lane_returns_to_its_first_ring, 2, 10;
 }
 
 /// A group whose members have had the broadcast 1. Each inbox has one entry.
@@ -222,4 +223,16 @@ fn a_lane_grows_beside_its_receiver() {
     let _tx = sender.join().unwrap();
     received.extend(take(&mut rx, 3));
     assert_eq!(received, [1, 2, 3, 4]);
+}
+
+/// The lane has grown at 2, so 9 and 10 take the slots of 1 and 2, and 11 begins a further piece.
+fn a_full_lane_returns_to_its_first_ring() {
+    let (mut tx, mut rx) = engine(8, 1).channel();
+    tx.send_batch(1..=8).unwrap();
+    let mut received = take(&mut rx, 1);
+    let sender = thread::spawn(move || ((9..=11).find(|&value| tx.try_send(value).is_err()), tx));
+    received.extend(take(&mut rx, 2));
+    let (refused, _tx) = sender.join().unwrap();
+    received.extend(take(&mut rx, 8));
+    assert!(refused != Some(9) && received.into_iter().eq(1..refused.unwrap_or(12)));
 }

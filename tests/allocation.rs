@@ -339,8 +339,6 @@ fn a_lane_takes_its_memory_with_its_first_message() {
     });
     assert!(bytes < 100_000, "{bytes} bytes before anything was sent");
     let (mut tx, _silent, mut rx, mut out, to) = ends.unwrap();
-    // The smaller rings have an eighth each of the next.
-    let memory = memory + memory / 7 - 1024;
     let first = |bytes: usize| assert!((memory..memory + 50_000).contains(&bytes), "{bytes}");
     first(asked_by(|| tx.send([1; 8]).unwrap()).1);
     first(asked_by(|| out.send(to, [2; 8]).unwrap()).1);

@@ -16,7 +16,7 @@ use std::any::Any;
 use std::mem::{MaybeUninit, needs_drop};
 use std::ops::Deref;
 
-use super::growth::{RingPlace, Rings};
+use super::growth::{Piece, Rings};
 use super::inbox::Inbox;
 use super::state::LaneState;
 use super::target_log::TargetLog;
@@ -42,7 +42,7 @@ pub(crate) struct Lane<T> {
     pub(super) clone: Option<fn(&T) -> T>,
 }
 
-/// The slots of all rings of a lane.
+/// The slots of a lane, and which position has which.
 pub(super) struct Memory<T> {
     pub(super) slots: Box<[Slot<T>]>,
     pub(super) rings: Rings,
@@ -81,10 +81,9 @@ impl<T: Send + 'static> AnyLane for Lane<T> {
 
     fn locate(&self, position: u64) -> (u64, u64) {
         let Memory { slots, rings } = self.memory();
-        let RingPlace { offset, len, end, .. } = rings.find(position);
-        let within = position as usize & (len - 1);
-        let address = slots.as_ptr().wrapping_add(offset + within).expose_provenance();
-        (address as u64, (end - position).min((len - within) as u64))
+        let piece = rings.find(position);
+        let address = slots.as_ptr().wrapping_add(piece.slot(position)).expose_provenance();
+        (address as u64, piece.adjacent(position))
     }
 
     fn inbox(&self) -> Option<&Arc<Inbox>> {
@@ -198,11 +197,11 @@ impl<T> Lane<T> {
         self.memory.with(|memory| unsafe { &*memory })
     }
 
-    /// Returns the slot of a position. The slots must have been allocated.
-    pub(super) fn slot(&self, position: u64) -> &Slot<T> {
+    /// Returns the slots from a position on: at most `len`, as far as they are adjacent. They must have been allocated.
+    pub(super) fn find_span(&self, position: u64, len: u64) -> &[Slot<T>] {
         let Memory { slots, rings } = self.memory();
-        let ring = rings.find(position);
-        &slots[ring.offset + (position as usize & (ring.len - 1))]
+        let piece = rings.find(position);
+        &slots[piece.slot(position)..][..piece.adjacent(position).min(len) as usize]
     }
 
     /// Moves the message at a position out.
@@ -212,7 +211,7 @@ impl<T> Lane<T> {
     /// See [`read_slot`].
     pub(super) unsafe fn read(&self, position: u64) -> T {
         // SAFETY: the caller promises the same.
-        unsafe { read_slot(self.slot(position)) }
+        unsafe { read_slot(&self.find_span(position, 1)[0]) }
     }
 }
 
@@ -230,17 +229,17 @@ unsafe impl<T: Send> Send for LaneRef<T> {}
 unsafe impl<T: Send> Sync for LaneRef<T> {}
 
 impl<T> LaneRef<T> {
-    /// Refers to a lane. No slot may be used before [`enter_ring`](Self::enter_ring).
+    /// Refers to a lane. No slot may be used before [`enter_piece`](Self::enter_piece).
     pub(super) fn new(lane: Arc<Lane<T>>) -> Self {
         Self { state: &*lane.state, slots: std::ptr::null(), mask: lane.capacity - 1, lane }
     }
 
-    /// Notes where the ring of a position is. The producer has allocated the slots.
-    pub(super) fn enter_ring(&mut self, position: u64) -> RingPlace {
+    /// Notes where the piece of a position is. The producer has allocated the slots.
+    pub(super) fn enter_piece(&mut self, position: u64) -> Piece {
         let Memory { slots, rings } = self.lane.memory();
-        let ring = rings.find(position);
-        (self.slots, self.mask) = (slots.as_ptr().wrapping_add(ring.offset), ring.len - 1);
-        ring
+        let piece = rings.find(position);
+        (self.slots, self.mask) = (slots.as_ptr().wrapping_add(piece.origin), piece.mask);
+        piece
     }
 
     /// For a member of a group: its slots from `index` on begin at an address that [`AnyLane::locate`] has returned.
@@ -256,21 +255,15 @@ impl<T> LaneRef<T> {
         unsafe { &*self.state }
     }
 
-    /// Returns how many slots the current ring has.
-    #[inline(always)]
-    pub(super) fn ring_len(&self) -> u64 {
-        self.mask as u64 + 1
-    }
-
     /// Returns the slot of a position.
     #[inline(always)]
     pub(super) fn slot(&self, position: u64) -> &Slot<T> {
-        // SAFETY: the lane keeps its slots in place, and each end enters the ring of a position before it uses that. A
+        // SAFETY: the lane keeps its slots in place, and each end enters the piece of a position before it uses that. A
         // member uses only the slots of its run, and its group keeps their lane while it reads (I4).
         unsafe { &*self.address(position) }
     }
 
-    /// Returns `len` slots from a position on, or fewer if the ring wraps.
+    /// Returns `len` slots of the current piece from a position on, or fewer if the ring wraps.
     #[inline(always)]
     pub(super) fn span(&self, position: u64, len: u64) -> &[Slot<T>] {
         let len = len.min((!position & self.mask as u64).saturating_add(1));

@@ -189,7 +189,7 @@ fn the_next_send_drops_what_the_last_member_has_left() {
     }
 }
 
-/// Goal: no form of sending or receiving loses its place when a lane goes on in its next ring.
+/// Goal: no form of sending or receiving loses its place when a lane goes on in its next ring or piece.
 #[test]
 fn runs_and_batches_span_the_rings_of_a_lane() {
     for seed in 0..repeats(200) {
@@ -199,7 +199,7 @@ fn runs_and_batches_span_the_rings_of_a_lane() {
         let (shared, mut feed) = (tx.clone().into_shared(), engine.group().broadcaster());
         feed.group().join(&rx.address()).unwrap();
         let (mut sent, mut received) = (0, Vec::new());
-        for most in 1..40 {
+        for most in (1..40).chain([60; 30]) {
             let count = random.usize(..=most).min(128 - rx.len());
             let values = (sent..sent + count as u64).map(|value| [value; 64]);
             sent += count as u64;
@@ -467,4 +467,17 @@ fn an_outbox_reports_a_closed_engine_also_after_its_members_have_changed() {
     drop(dropped);
     assert!(engine.close(Duration::ZERO).is_clean());
     assert!(outbox.try_send_next(target, ()).unwrap_err().is_closed());
+}
+
+#[test]
+fn len_leaves_out_what_a_member_has_lost_among_silent_broadcasters() {
+    let room = Engine::builder().capacity(4).build().unwrap().group();
+    let mut member = room.subscribe_skipping();
+    let mut writers: Vec<_> = (0..50).map(|_| room.broadcaster()).collect();
+    writers.iter_mut().for_each(|writer| writer.send(0).unwrap());
+    assert_eq!(read_all(&mut member).len(), 50);
+
+    writers[0].send(1).unwrap();
+    (2..=9).for_each(|line| writers[1].send(line).unwrap());
+    assert_eq!((member.len(), read_all(&mut member)), (5, vec![1, 6, 7, 8, 9]));
 }

@@ -44,7 +44,7 @@ pub(crate) struct Consumer<T> {
     head: u64,
     /// Positions below were named by a run, and may be read.
     granted: u64,
-    /// Positions below may be moved out: `granted` or the end of the ring; 0 for a member. So one test is enough.
+    /// Positions below may be moved out: `granted` or `piece_end`; 0 for a member. So one test is enough.
     movable: u64,
     /// The published head may be behind `head`: a batch is under way, or a message is lent.
     owes_slots: bool,
@@ -54,8 +54,9 @@ pub(crate) struct Consumer<T> {
     cursor: Option<Arc<Cursor>>,
     /// Messages that were granted, and that the member must not read since it was removed, or has to skip.
     missed: u64,
-    /// Which of the lane's rings the consumer is in, or 0 before the first.
-    ring: u8,
+    /// Where the current [piece](super::growth) ends, unless the lane has begun more than `rings` rings.
+    piece_end: u64,
+    rings: u8,
     /// For a member: it knows the streams of its group up to this serial number.
     pub(crate) known_streams: u64,
     pub(crate) fences: SenderFences,
@@ -76,7 +77,8 @@ impl<T> Consumer<T> {
             owes_lanes: false,
             cursor,
             missed: 0,
-            ring: 0,
+            piece_end: 0,
+            rings: 0,
             known_streams: 0,
             fences,
         }
@@ -121,27 +123,30 @@ impl<T> Consumer<T> {
     pub(crate) fn grant(&mut self, len: u64) {
         self.granted += len;
         self.movable = self.granted;
-        if self.state().receiver.rings.get() != u64::from(self.ring) {
-            self.enter_ring();
+        if self.granted > self.piece_end
+            || self.state().receiver.rings.get() != u64::from(self.rings)
+        {
+            self.enter_piece();
         }
         debug_assert!(self.left() <= self.capacity(), "a run beyond what the lane can hold");
     }
 
-    /// Finds the ring of the next granted message, if there is one.
+    /// Finds the piece of the next granted message, if there is one.
     #[cold]
     #[inline(never)]
-    fn enter_ring(&mut self) {
+    fn enter_piece(&mut self) {
         if self.has_more() {
-            let ring = self.lane.enter_ring(self.head);
-            (self.ring, self.movable) = (ring.nth as u8, self.granted.min(ring.end));
+            let piece = self.lane.enter_piece(self.head);
+            (self.piece_end, self.rings) = (piece.end, piece.rings);
+            self.movable = self.granted.min(piece.end);
         }
     }
 
-    /// A run can go on in the next ring. Not for a member.
+    /// A run can go on in the next piece. Not for a member.
     #[inline(always)]
-    fn leave_ended_ring(&mut self) {
+    fn leave_ended_piece(&mut self) {
         if self.head >= self.movable && self.has_more() {
-            self.enter_ring();
+            self.enter_piece();
         }
     }
 
@@ -180,7 +185,7 @@ impl<T> Consumer<T> {
         if self.cursor.is_some() && self.has_more() {
             return self.pop_cloned(next_seq, lost);
         }
-        self.leave_ended_ring();
+        self.leave_ended_piece();
         self.pop_moved(next_seq)
     }
 
@@ -203,7 +208,7 @@ impl<T> Consumer<T> {
         Some(message)
     }
 
-    /// [Pops](Self::pop) a message, unless it has to be cloned, or begins a ring.
+    /// [Pops](Self::pop) a message, unless it has to be cloned, or begins a piece.
     #[inline(always)]
     pub(crate) fn pop_moved(&mut self, next_seq: impl FnOnce() -> Seq) -> Option<(Seq, T)> {
         self.pop_moved_and(next_seq, LaneState::wake_sender)
@@ -238,7 +243,7 @@ impl<T> Consumer<T> {
             return false;
         }
         let Some(cursor) = &self.cursor else {
-            self.leave_ended_ring();
+            self.leave_ended_piece();
             return true;
         };
         let may_read = cursor.begin_read(self.head);
@@ -269,7 +274,7 @@ impl<T> Consumer<T> {
         let end = if self.cursor.is_some() {
             self.granted
         } else {
-            self.leave_ended_ring();
+            self.leave_ended_piece();
             self.movable
         };
         let len = max.min(end - self.head).min((self.lane.capacity as u64).div_ceil(4));

@@ -1,14 +1,15 @@
 //! How a producer finds free slots: it allocates them, reads the head, grows its ring, and drops old broadcasts.
 //!
-//! The producer *looks* when its [ring](crate::engine::lane::growth) seems full. If its messages are broadcasts with
-//! destructors, it also looks every few messages, and before each message to a group without members.
+//! The producer *looks* when its [ring](crate::engine::lane::growth) seems full, and at the end of a piece. If its
+//! messages are broadcasts with destructors, it also looks every few messages, and before each message to a group
+//! without members.
 
 use std::mem::needs_drop;
 
 use super::Producer;
 use crate::engine::lane::backlog::{Demand, GroupLane, Holder};
 use crate::engine::lane::growth::Rings;
-use crate::engine::lane::ring::{Lane, Memory, read_exclusive};
+use crate::engine::lane::ring::{Memory, read_exclusive};
 use crate::sync::{PAGE_LEN, UnsafeCell, drop_catching, resume_panic};
 
 /// Old broadcasts are dropped after so many further ones. A look reads each member, so a large group has fewer.
@@ -113,21 +114,20 @@ impl<T> Producer<T> {
         self.read_head()
     }
 
-    /// Reads the head, and goes on to the next ring if that is due. Runs no user code. Returns whether a slot is free.
+    /// Reads the head, and goes on to the next ring or piece if that is due. Runs no user code. True if a slot is free.
     #[inline(never)]
     pub(super) fn read_head(&mut self) -> bool {
         self.state().waits().withdraw_slot_wait(self.tail);
         let head = self.state().head();
         self.limit = head + self.capacity;
-        self.look_at = self.limit;
 
-        if self.lane.ring_len() < self.capacity {
-            if self.tail - head.max(self.ring_start) > self.lane.ring_len() / 2 {
-                self.lane.memory().rings.end_at(self.tail);
-                self.begin_ring();
-            }
-            self.look_at = self.limit.min(head.max(self.ring_start) + self.lane.ring_len());
+        if self.ring_len < self.capacity && self.tail - head > self.ring_len / 2 {
+            self.lane.memory().rings.grow_at(self.tail);
+            self.begin_ring();
+        } else if self.tail == self.piece_end {
+            self.piece_end = self.lane.enter_piece(self.tail).end;
         }
+        self.look_at = self.piece_end.min(head + self.ring_len);
         if let Some(group) = self.group_that_drops_early() {
             let sends =
                 SENDS_PER_LOOK_MIN.max(group.lane.backlog.current_members() / MEMBERS_PER_SEND);
@@ -137,14 +137,14 @@ impl<T> Producer<T> {
     }
 
     fn begin_ring(&mut self) {
-        self.ring_start = self.tail;
-        let ring = self.lane.enter_ring(self.tail);
-        self.state().receiver.rings.set(ring.nth);
+        let piece = self.lane.enter_piece(self.tail);
+        (self.ring_len, self.piece_end) = (self.lane.memory().rings.current_len(), piece.end);
+        self.state().receiver.rings.set(piece.rings.into());
     }
 
     fn allocate(&mut self, rings: Rings) {
         self.group_lane().inspect(|lane| lane.reserve());
-        let slots = UnsafeCell::uninit_slice(rings.slots(self.lane.capacity));
+        let slots = UnsafeCell::uninit_slice(self.lane.capacity);
         self.lane.memory.with_mut(|empty| {
             // SAFETY: nothing was published yet (limit is 0 only before the first message), so no other thread reads
             // `memory`. There is one producer, borrowed by its only owner.
@@ -178,7 +178,7 @@ impl<T> Producer<T> {
         self.reclaim_for(Demand::Passed, old);
     }
 
-    fn reclaim_for(&mut self, demand: Demand, old: Option<&mut Vec<T>>) {
+    fn reclaim_for(&mut self, demand: Demand, mut old: Option<&mut Vec<T>>) {
         let (Some(group), state) = (&mut self.group, self.lane.state()) else { return };
         group.looked_at = self.tail;
         let is_parked = matches!(demand, Demand::Slot { .. }) && state.parker().has_own_waiter();
@@ -197,18 +197,17 @@ impl<T> Producer<T> {
         if !needs_drop::<T>() {
             return;
         }
-        // Only a message of an earlier ring needs a search for its ring.
-        let slots = (head..free).map(|position| match position >= self.ring_start {
-            true => self.lane.slot(position),
-            false => Lane::slot(&self.lane, position),
-        });
-        // SAFETY: the slot holds a message (I1) that has its sequence number, and that every member has passed or will
-        // never read (I4). So it belongs to the only producer. The head has just been moved past it.
-        let messages = slots.map(|slot| unsafe { read_exclusive(slot) });
-        let mut panic = None;
-        match old {
-            Some(old) => old.extend(messages),
-            None => messages.for_each(|message| drop_catching(message, &mut panic)),
+        let (mut position, mut panic) = (head, None);
+        while position < free {
+            let slots = self.lane.find_span(position, free - position);
+            position += slots.len() as u64;
+            // SAFETY: the slot holds a message (I1) that has its sequence number, and that every member has passed or
+            // will never read (I4). So it belongs to the only producer. The head has just been moved past it.
+            let messages = slots.iter().map(|slot| unsafe { read_exclusive(slot) });
+            match &mut old {
+                Some(old) => old.extend(messages),
+                None => messages.for_each(|message| drop_catching(message, &mut panic)),
+            }
         }
         resume_panic(panic);
     }

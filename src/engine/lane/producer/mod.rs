@@ -31,8 +31,10 @@ pub(crate) struct Producer<T> {
     /// None unless the lane is that of a broadcaster.
     group: Option<Box<GroupEnd>>,
     capacity: u64,
-    /// The position at which the current ring began.
-    ring_start: u64,
+    /// How many slots the current ring has.
+    ring_len: u64,
+    /// The position at which the next piece of the ring begins.
+    piece_end: u64,
     closing: ClosingFlag,
     lane: LaneRef<T>,
     /// The next position to write. Ahead of the published tail between `push` and `publish`.
@@ -48,7 +50,8 @@ impl<T> Producer<T> {
     pub(crate) fn new(lane: Arc<Lane<T>>, closing: ClosingFlag) -> Self {
         Self {
             capacity: lane.capacity as u64,
-            ring_start: 0,
+            ring_len: 0,
+            piece_end: 0,
             look_at: 0,
             lane: LaneRef::new(lane),
             tail: 0,
@@ -134,7 +137,7 @@ impl<T> Producer<T> {
             return Err(value);
         }
         self.lane.slot(tail).with_mut(|slot| {
-            // SAFETY: below `look_at`, the slots of the current ring hold no message (I1, I3), and belong to the
+            // SAFETY: below `look_at`, the slots of the current piece hold no message (I1, I3), and belong to the
             // producer. There is one producer, borrowed mutably.
             unsafe { (*slot).write(value) };
         });

@@ -56,9 +56,12 @@ impl Endpoint {
             false
         };
         let mut table = self.table.lock();
-        if table.active.is_some() && self.has_had_without_bell() {
+        if table.active.is_some()
+            && self.has_had_without_bell()
+            && (shard.is_pass_due() || table.leaves_lanes_to_passes(shard))
+        {
             // A pass has to put into the inbox what only an inactive lane shows.
-            needs_pass.set(shard.is_pass_due() || table.leaves_lanes_to_passes(shard));
+            return None;
         }
         let depth = table.depth(shard, active, &note_due_pass);
         (!needs_pass.get()).then_some(depth as usize)
