@@ -89,6 +89,19 @@ impl Rings {
     /// Returns the piece of a position whose slot the producer has not yet used again.
     #[inline]
     pub(super) fn find(&self, position: u64) -> Piece {
+        if self.grown_at[0].get() == 0 {
+            self.first_ring()
+        } else {
+            self.find_in_grown_ring(position)
+        }
+    }
+
+    #[inline]
+    fn first_ring(&self) -> Piece {
+        Piece { origin: 0, mask: self.len_after(0) as usize - 1, end: u64::MAX, rings: 1 }
+    }
+
+    fn find_in_grown_ring(&self, position: u64) -> Piece {
         let growths = self.growths();
         let (rings, mut end) = (growths as u8 + 1, u64::MAX);
         for (nth, grown_at) in self.grown_at[..growths].iter().enumerate().rev() {
@@ -102,7 +115,7 @@ impl Rings {
             }
             end = end.min(position + inner_len - in_round);
         }
-        Piece { origin: 0, mask: self.len_after(0) as usize - 1, end, rings }
+        Piece { end, rings, ..self.first_ring() }
     }
 
     /// Lets the current ring, which is a small one and not empty, grow at the tail.

@@ -57,7 +57,7 @@ impl GroupLane {
             state.unheard += len;
         }
 
-        // The slots of a run are adjacent, so it ends where a ring does.
+        // The slots of a run are adjacent, so it ends where a piece of the ring does.
         let done = backlog.hand_out_part(state, *id, first_seq, len, inboxes);
         if done < len {
             backlog.hand_out_rest(state, *id, first_seq + done, len - done, inboxes);
