@@ -121,13 +121,13 @@ impl<T> Producer<T> {
         let head = self.state().head();
         self.limit = head + self.capacity;
 
-        if self.ring_len < self.capacity && self.tail - head > self.ring_len / 2 {
+        if self.ring_len() < self.capacity && self.tail - head > self.ring_len() / 2 {
             self.lane.memory().rings.grow_at(self.tail);
             self.begin_ring();
         } else if self.tail == self.piece_end {
             self.piece_end = self.lane.enter_piece(self.tail).end;
         }
-        self.look_at = self.piece_end.min(head + self.ring_len);
+        self.look_at = self.piece_end.min(head + self.ring_len());
         if let Some(group) = self.group_that_drops_early() {
             let sends =
                 SENDS_PER_LOOK_MIN.max(group.lane.backlog.current_members() / MEMBERS_PER_SEND);
@@ -136,9 +136,14 @@ impl<T> Producer<T> {
         self.tail < self.limit
     }
 
+    fn ring_len(&self) -> u64 {
+        1 << self.ring_log
+    }
+
     fn begin_ring(&mut self) {
         let piece = self.lane.enter_piece(self.tail);
-        (self.ring_len, self.piece_end) = (self.lane.memory().rings.current_len(), piece.end);
+        self.ring_log = self.lane.memory().rings.current_len().ilog2() as u8;
+        self.piece_end = piece.end;
         self.state().receiver.rings.set(piece.rings.into());
     }
 

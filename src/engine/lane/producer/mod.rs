@@ -28,11 +28,11 @@ pub(crate) struct Producer<T> {
     returned: u32,
     /// Nothing more can be sent, and it is decided what becomes of the messages in the lane.
     is_closed: bool,
+    /// The logarithm of the current ring's length.
+    ring_log: u8,
     /// None unless the lane is that of a broadcaster.
     group: Option<Box<GroupEnd>>,
     capacity: u64,
-    /// How many slots the current ring has.
-    ring_len: u64,
     /// The position at which the next piece of the ring begins.
     piece_end: u64,
     closing: ClosingFlag,
@@ -50,7 +50,7 @@ impl<T> Producer<T> {
     pub(crate) fn new(lane: Arc<Lane<T>>, closing: ClosingFlag) -> Self {
         Self {
             capacity: lane.capacity as u64,
-            ring_len: 0,
+            ring_log: 0,
             piece_end: 0,
             look_at: 0,
             lane: LaneRef::new(lane),

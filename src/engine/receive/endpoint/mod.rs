@@ -182,7 +182,7 @@ impl Endpoint {
 
     /// From now on, the receiver is a stage.
     pub(super) fn set_stage(&self) {
-        self.table.lock().is_stage = true;
+        self.table.lock().progress.as_ref().inspect(|cell| cell.set_stage());
     }
 
     /// A group is about to remove the receiver. If that is a stage, its progress stays at `clock`, and the caller has
@@ -194,7 +194,7 @@ impl Endpoint {
     /// Returns the receiver's progress, if it is a stage.
     fn stage(&self) -> Option<Arc<ProgressCell>> {
         let state = self.table.lock();
-        state.progress.clone().filter(|_| state.is_stage)
+        state.progress.clone().filter(|cell| cell.is_stage())
     }
 
     /// Makes the read end of a lane, at its first run.

@@ -43,8 +43,6 @@ pub(super) struct TableState {
     pub(super) progress: Option<Arc<ProgressCell>>,
     /// The program has asked for that progress, and not only the engine or a node.
     pub(super) is_progress_public: bool,
-    /// The receiver is a stage, which ends early if a group removes it.
-    pub(super) is_stage: bool,
     /// The receiver belongs to a node, and its unread messages are no backlog of the program.
     pub(super) is_internal: bool,
     /// The receiver counts as a source of itself.

@@ -54,6 +54,8 @@ struct OwnProgress {
     vain_fences: Count,
     /// Set when the receiver, a stage, has ended early. Then `handled` is final. Has the receiver's name, if any.
     ended_early: OnceBox<Option<Box<str>>>,
+    /// The receiver is a stage, so a removal can stop its progress.
+    is_stage: AtomicBool,
     /// The clock when a group removed the receiver, a stage. Otherwise the highest number. Written by that thread.
     removed_at: AtomicU64,
 }
@@ -67,6 +69,7 @@ impl ProgressCell {
                 fences: AtomicU8::new(UNWATCHED),
                 vain_fences: Count::default(),
                 ended_early: OnceBox::new(),
+                is_stage: AtomicBool::new(false),
                 removed_at: AtomicU64::new(u64::MAX),
             }),
             waiters: SeqWaiters::default(),
@@ -168,6 +171,21 @@ impl ProgressCell {
         self.has_ended_cleanly.load(Relaxed)
     }
 
+    /// The receiver becomes a stage.
+    pub(in crate::engine::receive) fn set_stage(&self) {
+        // Relaxed: released by the next `publish`.
+        self.own.is_stage.store(true, Relaxed);
+        // The receivers behind it may have gone so far.
+        self.raise_reported(self.handled());
+    }
+
+    /// Whether the receiver is a stage, at least as of the last progress that the caller has read.
+    #[inline]
+    pub(in crate::engine::receive) fn is_stage(&self) -> bool {
+        // Relaxed: see `set_stage`.
+        self.own.is_stage.load(Relaxed)
+    }
+
     /// A group is about to remove the receiver, a stage. Its progress never passes `clock`, since it misses the
     /// broadcasts after that.
     pub(crate) fn set_removed_at(&self, clock: u64) {
@@ -216,7 +234,9 @@ impl ProgressCell {
     /// How far the receiver has come at least, whatever the clock.
     #[inline]
     pub(super) fn published(&self) -> u64 {
-        self.current(0, u64::MAX)
+        let handled = self.handled();
+        // Only a removal could make a later reader find less. So no other progress has to be noted as reported.
+        if self.is_stage() { self.current(0, u64::MAX) } else { handled }
     }
 
     /// For statistics, with timestamps: the sequence number of the oldest message that the receiver was given and has
