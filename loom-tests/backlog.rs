@@ -227,12 +227,14 @@ fn a_lane_grows_beside_its_receiver() {
 
 /// The lane has grown at 2, so 9 and 10 take the slots of 1 and 2, and 11 begins a further piece.
 fn a_full_lane_returns_to_its_first_ring() {
+    must_reach(&["full", "the further piece"]);
     let (mut tx, mut rx) = engine(8, 1).channel();
     tx.send_batch(1..=8).unwrap();
     let mut received = take(&mut rx, 1);
     let sender = thread::spawn(move || ((9..=11).find(|&value| tx.try_send(value).is_err()), tx));
     received.extend(take(&mut rx, 2));
     let (refused, _tx) = sender.join().unwrap();
+    reach(if refused.is_some() { "full" } else { "the further piece" });
     received.extend(take(&mut rx, 8));
     assert!(refused != Some(9) && received.into_iter().eq(1..refused.unwrap_or(12)));
 }

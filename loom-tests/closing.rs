@@ -8,6 +8,7 @@ use mainspring::parts::{pass_each_shard, poison, send_with_pass, sweep};
 use mainspring::{RecvError, SendError, Sender, Seq, TryRecvError};
 
 use crate::harness::{models, must_reach, reach};
+use crate::marks::by_hand;
 use crate::promises::engine;
 use crate::shards::used_channel;
 use crate::tasks::block_on;
@@ -17,6 +18,7 @@ models! {
     a_full_sender_is_freed_by_a_leaving_receiver, 3, 100;
     a_stamping_sender_is_freed_by_a_leaving_receiver, 2, 3000;
     a_stamping_task_is_freed_by_a_leaving_receiver, 2, 3000;
+    a_task_that_waits_for_its_number_wakes_for_the_drain, 3, 100;
     a_receiver_closes_after_the_last_message, 2, 3_000;
     a_pass_ends_no_lane_before_its_last_message, 2, 20;
     the_end_of_a_sender_hides_no_message, 2, 500;
@@ -86,6 +88,17 @@ fn a_stamping_sender_is_freed_by_a_leaving_receiver() {
 }
 
 /// Only the cell of its waker tells a task of the end of the drain. A thread also has the word on which it sleeps.
+/// The drive is manual: otherwise the task would claim its number without a wait.
+fn a_task_that_waits_for_its_number_wakes_for_the_drain() {
+    must_reach(&["slept"]);
+    let engine = by_hand();
+    let (mut tx, rx) = engine.channel();
+    engine.run_until_idle();
+    let leaver = thread::spawn(move || drop(rx));
+    assert_eq!(block_on(tx.send_stamped_async(7)).unwrap_err().into_inner(), 7);
+    leaver.join().unwrap();
+}
+
 fn a_stamping_task_is_freed_by_a_leaving_receiver() {
     stamp_beside_leaving_receiver(|tx, value| block_on(tx.send_stamped_async(value)));
 }

@@ -17,7 +17,7 @@ use crate::tasks::block_on;
 
 models! {
     a_state_is_read_whole_with_its_number, 3, 1000;
-    a_pending_state_hides_no_other, 3, 10_000;
+    a_pending_state_hides_no_other, 4, 10_000;
     a_reader_of_the_clock_sees_the_state, 3, 200;
     the_last_owner_of_a_state_drops_it, 4, 200;
     a_wait_for_a_change_ends_with_it, 3, 500;
@@ -26,6 +26,7 @@ models! {
     a_wait_for_a_change_ends_with_the_engine, 2, 50;
     a_wait_for_a_change_ends_with_the_publisher, 2, 300;
     the_end_comes_after_the_last_state, 3, 5000;
+    a_slot_with_a_pending_state_is_not_closed, 3, 2;
     no_state_of_a_fenced_publisher_comes_after_the_fence, 5, 20;
     a_batch_is_seen_whole_or_comes_back, 5, 800;
     a_cut_sees_a_batch_whole, 3, 10_000;
@@ -200,6 +201,17 @@ fn the_end_comes_after_the_last_state() {
     drop(publisher);
     engine.pass();
     assert_eq!(waiter.join().unwrap(), 7);
+}
+
+/// The reader looks once, so only the count of the publishers can tell it of the state.
+fn a_slot_with_a_pending_state_is_not_closed() {
+    let slot = by_hand().slot();
+    let (mut publisher, latest) = (slot.publisher(), slot.latest());
+    drop(slot);
+    let reader = thread::spawn(move || (latest.is_closed(), latest));
+    let _publication = publisher.publish(7).unwrap();
+    drop(publisher);
+    assert!(!reader.join().unwrap().0);
 }
 
 /// A thread publishes while another takes over.

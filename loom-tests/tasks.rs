@@ -12,6 +12,7 @@ use loom::thread;
 use mainspring::{Drive, Engine, Idle, Seq};
 
 use crate::harness::{models, must_reach, reach};
+use crate::marks::by_hand;
 use crate::promises::engine;
 use crate::shards::stamp_by_pass;
 
@@ -217,21 +218,25 @@ impl Drop for Counted {
     }
 }
 
-/// A task has sent, and drops the wait for the number, while the receiver goes.
+/// A task has sent, and drops the wait for the number, while that is assigned and the receiver goes. The drive is
+/// manual: otherwise the sender would claim its number without a wait.
 fn a_cancelled_number_is_dropped_once() {
-    must_reach(&["given up"]);
+    must_reach(&["given up", "decided"]);
     let drops = Arc::new(std::sync::atomic::AtomicUsize::new(0));
-    let engine = engine(2, 1);
+    let engine = by_hand();
     let (mut tx, rx) = engine.channel();
     let mut first = tx.clone();
     first.send(Counted(drops.clone())).unwrap_or_else(|_| panic!("it is there"));
-    let receiver = thread::spawn(move || drop(rx));
+    engine.run_until_idle();
+    let receiver = thread::spawn(move || {
+        engine.pass();
+        drop(rx);
+        engine
+    });
     let mut future = tx.send_stamped_async(Counted(drops.clone()));
-    if poll(&mut future, &ThreadWaker::new()).is_pending() {
-        reach("given up");
-    }
+    reach(if poll(&mut future, &ThreadWaker::new()).is_pending() { "given up" } else { "decided" });
     drop(future);
-    receiver.join().unwrap();
+    let _engine = receiver.join().unwrap();
     drop((tx, first));
     assert_eq!(drops.load(std::sync::atomic::Ordering::SeqCst), 2);
 }

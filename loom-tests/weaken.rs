@@ -99,6 +99,16 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("lane.attention.fence=AcqRel", "lane.attention.light=none", SUBSCRIBER_WAKES),
     ("lane.attention.fence=none", "lane.attention.light=none", SUBSCRIBER_WAKES),
     ("doorbell.ring=Relaxed", "lane.attention.light=none", "a_poll_finds_a_lane_that_has_rung"),
+    (
+        "slot.leave=Relaxed",
+        "close.receiver.light=none",
+        "a_slot_with_a_pending_state_is_not_closed",
+    ),
+    (
+        "berth.enter=Acquire",
+        "close.receiver.light=none",
+        "a_task_that_waits_for_its_number_wakes_for_the_drain",
+    ),
     // The fence of a pass releases its runs, too. It does not release the shard's description, which is written later.
     (
         "pass.finished.publish=Relaxed",
