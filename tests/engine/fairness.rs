@@ -459,3 +459,23 @@ fn a_broadcast_wakes_every_parked_member() {
         }
     });
 }
+
+#[test]
+fn a_pass_wakes_a_parked_receiver_with_one_source() {
+    to_the_end(|| {
+        let ByHand { engine, .. } = ByHand::new(4, 4);
+        let (mut tx, mut rx) = engine.channel();
+        engine.run_until_idle();
+        // In a single round, the receiver's last look can find the message.
+        for round in 0..20 {
+            let requests = parts::pass_requests(&engine);
+            let receiver = thread::spawn(move || (rx.recv().unwrap().1, rx));
+            until_kicked_since(&engine, requests);
+            tx.send(round).unwrap();
+            engine.run_until_idle();
+            let received = receiver.join().unwrap();
+            assert_eq!(received.0, round);
+            rx = received.1;
+        }
+    });
+}
