@@ -65,6 +65,11 @@ pub fn is_armed<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
     sender.writer.producer.state().needs_pass()
 }
 
+/// Returns whether the lane itself is closed. A send that has already published its message relies on that.
+pub fn is_lane_closed<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
+    sender.writer.producer.state().is_closed()
+}
+
 /// Returns whether the receiver passes a fence for each slot of this sender that it frees.
 pub fn receiver_passes_fences<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
     sender.writer.producer.state().waits().has_receiver_fences()

@@ -192,20 +192,19 @@ fn a_poll_is_woken_when_its_shard_is_released() {
     });
 }
 
-/// The notice is there, but a broadcast has a lower number, and only a pass can hand that out.
+/// The notice is there, but the message of an outbox has a lower number, and only a pass can hand that out.
 #[test]
 fn a_task_parks_behind_a_notice_that_it_cannot_take_yet() {
     to_the_end(|| {
         let engine = Engine::new();
-        let ((mut tx, mut rx), group) = (used_channel(&engine), engine.group());
-        group.join(&rx.address()).unwrap();
-        let (address, mut all) = (rx.address(), group.broadcaster());
-        parts::let_stream(&all, false);
-        all.send(1).unwrap();
+        let ((mut tx, mut rx), mut outbox) = (used_channel(&engine), engine.outbox());
+        let address = rx.address();
+        let target = outbox.add(&address).unwrap();
+        outbox.send(target, 1).unwrap();
         rx.recv().unwrap();
         tx.send(2).unwrap();
         rx.recv().unwrap();
-        all.send(3).unwrap();
+        outbox.send(target, 3).unwrap();
         parts::sweep(&engine);
 
         let mut receiving = pin!(rx.recv_async());

@@ -159,7 +159,7 @@ fn a_clone_that_never_sent_is_closed_before_its_receiver_learns_of_a_close() {
     let (clone, seen) = (tx.clone(), Arc::new(Mutex::new(Vec::new())));
     let waker = Hooked::new({
         let seen = seen.clone();
-        move || seen.lock().push(clone.is_closed())
+        move || seen.lock().push(parts::is_lane_closed(&clone))
     });
     let mut receiving = rx.recv_async();
     poll_until_asleep(&mut receiving, &Waker::from(waker.clone()));
