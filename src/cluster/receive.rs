@@ -106,11 +106,12 @@ impl<T: Identity> Membership<T> {
     /// A message has arrived. That ends the deafness of this member, and may begin a period of the quotas.
     fn note_message(&mut self) {
         let now = self.timers.now();
-        if let Some(silence) = self.hearing.deaf_for(now, self.prober.period(&self.config)) {
+        let period = self.prober.period(&self.config);
+        if let Some(silence) = self.hearing.deaf_for(now, period, &self.config) {
             news::withdraw_accusations(&mut self.members);
             self.members.postpone_suspicions(silence, now);
         }
-        self.hearing.note_message(now);
+        self.hearing.note_message(now, period);
         self.quotas.renew(now, &self.config);
     }
 

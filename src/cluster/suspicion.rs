@@ -10,7 +10,7 @@
 //! network so needs long to be believed. Only the suspected member itself can end the suspicion, by a higher
 //! incarnation.
 //!
-//! **A deaf member waits longer.** A member that has received no message for two periods, or for more if its health is
+//! **A deaf member waits longer.** A member that has received no message for two periods, or for more if its health was
 //! bad, is more likely cut off, or was stopped, than alone. So its suspicions last as long as they can. When a message
 //! arrives again, the time without one does not count for the suspicions, and the member does not spread what it had
 //! concluded.
@@ -30,12 +30,23 @@ const LONGEST: u32 = 6;
 pub(super) struct Hearing {
     /// When a message has arrived last.
     heard: Duration,
+    /// The length of a probe at that time. The silence itself makes probes fail, and so lengthens them.
+    period: Duration,
 }
 
 impl Hearing {
     /// Returns the time since the last message if that makes this member deaf. `period` is the length of a probe.
-    pub(super) fn deaf_for(&self, now: Duration, period: Duration) -> Option<Duration> {
-        Some(self.silence(now)).filter(|&silence| silence > 2 * period)
+    ///
+    /// A silence makes the member deaf before it can end a suspicion, which takes a probe and the shortest timeout.
+    pub(super) fn deaf_for(
+        &self,
+        now: Duration,
+        period: Duration,
+        config: &Config,
+    ) -> Option<Duration> {
+        let period = period.min(self.period).max(config.probe_period);
+        let margin = config.probe_period.mul_f64((config.suspicion_periods / 2.0).max(1.0));
+        Some(self.silence(now)).filter(|&silence| silence > period + period.min(margin))
     }
 
     /// Returns the time since the last message.
@@ -43,8 +54,8 @@ impl Hearing {
         now - self.heard
     }
 
-    pub(super) fn note_message(&mut self, now: Duration) {
-        self.heard = now;
+    pub(super) fn note_message(&mut self, now: Duration, period: Duration) {
+        *self = Self { heard: now, period };
     }
 }
 

@@ -128,7 +128,8 @@ impl<T: Identity> Membership<T> {
     /// Declares those members down whose time is up.
     fn end_suspicions(&mut self, runtime: &mut dyn Runtime<T>) {
         let now = self.timers.now();
-        let is_deaf = self.hearing.deaf_for(now, self.prober.period(&self.config)).is_some();
+        let period = self.prober.period(&self.config);
+        let is_deaf = self.hearing.deaf_for(now, period, &self.config).is_some();
         for place in suspicion::expired(&self.members, &self.config, now, is_deaf) {
             self.declare_down(place, runtime);
         }

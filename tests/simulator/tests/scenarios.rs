@@ -277,6 +277,24 @@ fn the_last_members_go_on() {
     }
 }
 
+/// Goal: members that hear no other declare none dead within a short cut, also if an earlier one has slowed them down.
+#[test]
+fn a_short_cut_of_all_members_ends_no_life() {
+    for seed in seeds() {
+        for (members, seconds) in (2..=5).flat_map(|it| (4..=14).map(move |seconds| (it, seconds)))
+        {
+            let mut world = World::<Member>::settled(members, Network::lan(0.0), seed);
+            for is_cut in [true, false, true, false] {
+                world.cut(0, 0, is_cut);
+                for _ in 0..if is_cut { seconds } else { 10 } {
+                    world.run(PERIOD);
+                    assert!(world.all_know_all(), "seed {seed}: {members} members, {seconds} s");
+                }
+            }
+        }
+    }
+}
+
 /// Goal: a member that has taken itself for the last one ends no life elsewhere when it is heard again.
 #[test]
 fn a_member_that_was_alone_harms_no_other() {
