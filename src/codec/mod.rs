@@ -5,7 +5,8 @@
 //! | `message`, `error`, `depth` | which types there are; why a value is refused; the limit of nesting |
 //! | `compact/` | postcard, and the shapes of types |
 //! | `tokens` | a value as tokens, by which two values are compared |
-//! | `tuples`, `observed` | whether a tuple with omitted fields keeps its value; what JSON leaves unfilled |
+//! | `tuples` | whether a tuple with omitted fields keeps its value |
+//! | `survey`, `observed` | what a reader notes of tuples; how the reader of JSON does that |
 //! | `named` | the trait for codecs, postcard and JSON |
 
 pub(crate) mod compact;
@@ -14,5 +15,6 @@ pub(crate) mod error;
 pub(crate) mod message;
 pub(crate) mod named;
 mod observed;
+pub(crate) mod survey;
 pub(crate) mod tokens;
 pub(crate) mod tuples;

@@ -4,8 +4,8 @@ use super::compact::{self, Fit, Shape};
 use super::error::{Error, Result};
 use super::message::Message;
 use super::observed;
-use super::tokens::{compare, tokenize};
-use super::tuples::{AMBIGUOUS, Likeness, Unfilled};
+use super::tokens::{ReadBack, compare, tokenize};
+use super::tuples::{AMBIGUOUS, Likeness};
 
 pub(crate) const POSTCARD: &str = "postcard";
 pub(crate) const JSON: &str = "json";
@@ -63,8 +63,7 @@ impl Postcard {
             Fit::Exact => Ok(()),
             Fit::Partial | Fit::Sparse(_) | Fit::Unproven => {
                 // Postcard takes the next bytes for a field that was omitted, so it leaves none unfilled.
-                let copy = Self::read(&out[start..]).map(|copy| (copy, Vec::new()));
-                check(POSTCARD, message, copy)
+                check(POSTCARD, message, &|_| Self::read(&out[start..]))
             }
             Fit::Unwritable => {
                 Err(Error::new("postcard cannot hold `flatten`, or a sequence of unknown length"))
@@ -164,10 +163,11 @@ impl<T: Message> Codec<T> for Json {
         tokenize(message, &mut |_| {})?;
         let start = out.len();
         serde_json::to_writer(&mut *out, message)?;
-        let mut reader = serde_json::Deserializer::from_slice(&out[start..]);
-        let copy = observed::read(&mut reader).and_then(|copy| reader.end().map(|()| copy));
-        let copy = copy.map_err(Error::new);
-        Ok(check("JSON", message, copy)?)
+        Ok(check("JSON", message, &|survey| {
+            let mut reader = serde_json::Deserializer::from_slice(&out[start..]);
+            let copy = observed::read(&mut reader, survey).map_err(Error::new)?;
+            reader.end().map(|()| copy).map_err(Error::new)
+        })?)
     }
 
     fn decode(&self, bytes: &[u8]) -> Result<T, AnyError> {
@@ -175,14 +175,12 @@ impl<T: Message> Codec<T> for Json {
     }
 }
 
-/// Fails unless the copy that was read back is equal to the original.
-fn check<T: Message>(format: &str, original: &T, copy: Result<(T, Vec<Unfilled>)>) -> Result {
-    match copy {
-        Ok((copy, unfilled)) => match compare(original, &copy, &unfilled)? {
-            Likeness::Equal => Ok(()),
-            Likeness::Ambiguous => Err(Error::new(AMBIGUOUS)),
-            Likeness::Changed => Err(Error::new(format_args!("{format} would change the value"))),
-        },
+/// Fails unless the copy that is read back is equal to the original.
+fn check<T: Message>(format: &str, original: &T, read: ReadBack<'_, T>) -> Result {
+    match compare(original, read) {
+        Ok(Likeness::Equal) => Ok(()),
+        Ok(Likeness::Ambiguous) => Err(Error::new(AMBIGUOUS)),
+        Ok(Likeness::Changed) => Err(Error::new(format_args!("{format} would change the value"))),
         Err(error) => Err(Error::new(format_args!("{format} cannot hold the value: {error}"))),
     }
 }

@@ -1,8 +1,7 @@
-//! Reads with the deserializer of another crate, and notes the fields of tuples for which it has no element.
+//! Reads with the deserializer of another crate, and passes each tuple through a [`Survey`].
 //!
 //! Each part of serde's protocol is wrapped, so that the parts that it hands on are wrapped, too.
 
-use std::cell::RefCell;
 use std::fmt;
 
 use serde::de::{
@@ -10,22 +9,21 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-use super::tuples::{Form, Kind, Unfilled, note};
+use super::survey::Survey;
+use super::tuples::Kind;
 
 type Name = &'static str;
 type Names = &'static [&'static str];
 
-/// Reads a value. Also returns the fields of its tuples that have taken their defaults.
 pub(super) fn read<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
-) -> Result<(T, Vec<Unfilled>), D::Error> {
-    let unfilled = RefCell::default();
-    let value = T::deserialize(Observer(&unfilled).wrap(deserializer))?;
-    Ok((value, unfilled.into_inner()))
+    survey: &Survey,
+) -> Result<T, D::Error> {
+    T::deserialize(Observer(survey).wrap(deserializer))
 }
 
 #[derive(Clone, Copy)]
-struct Observer<'o>(&'o RefCell<Vec<Unfilled>>);
+struct Observer<'o>(&'o Survey);
 
 impl<'o> Observer<'o> {
     fn wrap<T>(self, inner: T) -> Observed<'o, T> {
@@ -41,7 +39,7 @@ impl<'o> Observer<'o> {
     }
 }
 
-/// A deserializer, a seed, or the access to a map or an enum.
+/// A deserializer, a seed, or the access to a sequence, a map or an enum.
 struct Observed<'o, T> {
     inner: T,
     observer: Observer<'o>,
@@ -52,15 +50,6 @@ struct ObservedVisitor<'o, V> {
     observer: Observer<'o>,
     kind: Kind,
     /// How many fields the tuple has. 0 for any other value.
-    fields: usize,
-}
-
-/// The elements of a tuple or a sequence.
-struct Elements<'o, A> {
-    inner: A,
-    observer: Observer<'o>,
-    /// Counts the elements that were read.
-    form: Form,
     fields: usize,
 }
 
@@ -148,26 +137,18 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for ObservedVisitor<'_, V> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
         let Self { inner, observer, kind, fields } = self;
-        inner.visit_seq(Elements { inner: access, observer, form: Form { kind, len: 0 }, fields })
+        observer.0.visit(kind, fields, inner, observer.wrap(access))
     }
 }
 
-impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Elements<'_, A> {
+impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Observed<'_, A> {
     type Error = A::Error;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
-        let element = self.inner.next_element_seed(self.observer.wrap(seed));
-        match element {
-            Ok(Some(_)) => self.form.len += 1,
-            Ok(None) if self.form.len < self.fields => {
-                note(&mut self.observer.0.borrow_mut(), Unfilled::new::<S::Value>(self.form));
-            }
-            _ => {}
-        }
-        element
+        self.inner.next_element_seed(self.observer.wrap(seed))
     }
 
     fn size_hint(&self) -> Option<usize> {

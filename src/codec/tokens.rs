@@ -6,8 +6,9 @@ use std::mem::{discriminant, take};
 use serde::ser::{self, Serialize, Serializer};
 
 use super::depth::Depth;
-use super::error::{Error, Result};
-use super::tuples::{self, Last, Likeness, Owner, Unfilled, note};
+use super::error::{Error, Result, catching};
+use super::survey::{Survey, Trial};
+use super::tuples::{self, Form, Last, Likeness, Owner, note};
 
 type Name = &'static str;
 
@@ -70,23 +71,39 @@ pub(crate) fn tokenize<T: Serialize>(value: &T, sink: &mut dyn FnMut(Token<'_>))
     value.serialize(&mut Tokenizer { sink, depth: Depth::default(), owner: Owner::of(value) })
 }
 
-/// Compares a value with a copy that was read back, as far as their `Serialize` shows them.
-///
-/// `unfilled` are the fields of tuples for which the reader has found no element.
-pub(crate) fn compare<T: Serialize>(
-    original: &T,
-    copy: &T,
-    unfilled: &[Unfilled],
-) -> Result<Likeness> {
+/// Reads a message back, as often as it is called.
+pub(crate) type ReadBack<'a, T> = &'a dyn Fn(&mut Survey) -> Result<T>;
+
+/// Compares a value with a copy that is read back, as far as their `Serialize` shows them.
+pub(crate) fn compare<T: Serialize>(original: &T, read: ReadBack<'_, T>) -> Result<Likeness> {
+    let mut survey = Survey::default();
+    let copy = read(&mut survey)?;
+
     // Two variants of an untagged enum can have the same tokens.
-    if discriminant(original) != discriminant(copy) {
+    if discriminant(original) != discriminant(&copy) {
         return Ok(Likeness::Changed);
     }
-    let (original, copy) = (digest(original)?, digest(copy)?);
+    let (original, copy) = (digest(original)?, digest(&copy)?);
     if original.hash != copy.hash {
         return Ok(Likeness::Changed);
     }
-    Ok(tuples::compare(&original.tuples, &copy.tuples, unfilled))
+
+    let read = |survey: &mut Survey| catching(|| digest(&read(survey)?));
+    let is_needed = |last: &Last, tuple| needs_filled_fields(last, tuple, &read);
+    Ok(tuples::compare(&original.tuples, &copy.tuples, survey.unfilled.get_mut(), &is_needed))
+}
+
+/// Runs the two [trials](super::survey) for a tuple that has written `last`.
+fn needs_filled_fields(last: &Last, tuple: Form, read: ReadBack<'_, Digest>) -> bool {
+    let mut shortened = Survey::with_trial(tuple, Trial::Shorten(tuple.len - 1));
+    read(&mut shortened).ok();
+    if !shortened.has_refused.get() {
+        return false;
+    }
+
+    // A type that has no blank value cannot omit one.
+    let blank = read(&mut Survey::with_trial(tuple, Trial::Blank(last.element))).ok();
+    blank.is_none_or(|blank| blank.tuples.iter().any(|it| last.may_be(it)))
 }
 
 struct Digest {

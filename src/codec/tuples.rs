@@ -11,11 +11,12 @@
 //!   copy       Price( Some(9), None    )     the reader has found no element for the second field: `Unfilled`
 //! ```
 //!
-//! There are two proofs that the element has not moved:
+//! There are three proofs that the element has not moved:
 //!
 //! 1. It has the same offset in the original and in the copy. That takes the address of the tuple, which a `Serializer`
 //!    does not get for the contents of a pointer or a collection.
 //! 2. It has the same type in both, and no unfilled field has that type.
+//! 3. The tuple needs each field that was filled, so it has omitted none of them: see [`survey`](super::survey).
 
 use std::any::{TypeId, type_name};
 
@@ -32,8 +33,13 @@ impl Element {
         Self { id: typeid::of::<T>(), name: type_name::<T>(), size: size_of_val(value) }
     }
 
+    /// Returns the type of a field that is read as `T`.
+    pub(super) fn read_as<T>() -> Self {
+        Self { id: typeid::of::<T>(), name: type_name::<T>(), size: size_of::<T>() }
+    }
+
     /// Returns whether the field that is read as `read` can have written this element.
-    fn may_come_from(&self, read: &Self) -> bool {
+    pub(super) fn may_come_from(&self, read: &Self) -> bool {
         // A field with `serialize_with` is written as a type of its own, which has already identified it. A field with
         // `deserialize_with` is read as a wrapper, which hides all of the field's type but the size.
         let may_be_wrapped = || {
@@ -70,6 +76,8 @@ impl Owner {
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) struct Form {
     pub(crate) kind: Kind,
+    /// The type of its visitor, which tells it from all other tuples.
+    pub(crate) visitor: TypeId,
     /// How many elements were written.
     pub(crate) len: usize,
 }
@@ -89,7 +97,7 @@ pub(crate) struct Last {
     /// The name of the tuple struct or the variant.
     name: Option<&'static str>,
     len: usize,
-    element: Element,
+    pub(super) element: Element,
     /// Within the owner. None if the element lies elsewhere.
     offset: Option<usize>,
 }
@@ -106,7 +114,7 @@ impl Last {
     }
 
     /// Returns whether the two can be the same field of the same tuple.
-    fn may_be(&self, other: &Self) -> bool {
+    pub(super) fn may_be(&self, other: &Self) -> bool {
         // A `Cow` that is borrowed in the original is owned in the copy, so only one of the two may have an offset.
         let has_moved = self.offset.zip(other.offset).is_some_and(|(ours, theirs)| ours != theirs);
         (self.owner, self.name, self.len) == (other.owner, other.name, other.len)
@@ -131,15 +139,8 @@ impl Last {
 /// A field of a tuple for which a reader has found no element.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) struct Unfilled {
-    tuple: Form,
-    element: Element,
-}
-
-impl Unfilled {
-    pub(crate) fn new<T>(tuple: Form) -> Self {
-        let (id, name) = (typeid::of::<T>(), type_name::<T>());
-        Self { tuple, element: Element { id, name, size: size_of::<T>() } }
-    }
+    pub(super) tuple: Form,
+    pub(super) element: Element,
 }
 
 /// Adds an item to a set. The types of a message bound the size of the set, so a list will do.
@@ -163,13 +164,23 @@ pub(crate) const AMBIGUOUS: &str = "a tuple omits a field, and serde does not te
      give the fields names, or remove `skip_serializing_if`";
 
 /// Compares the tuples of two values with equal tokens. The reader of the copy has left the fields `unfilled`.
-pub(crate) fn compare(original: &[Last], copy: &[Last], unfilled: &[Unfilled]) -> Likeness {
+///
+/// `is_needed` is the third proof, which is asked for only if the others fail.
+pub(super) fn compare(
+    original: &[Last],
+    copy: &[Last],
+    unfilled: &[Unfilled],
+    is_needed: &dyn Fn(&Last, Form) -> bool,
+) -> Likeness {
     let judge = |last: &Last| {
         if last.offset.is_some() && copy.contains(last) {
             Likeness::Equal
         } else if !copy.iter().any(|it| last.may_be(it)) {
             Likeness::Changed
-        } else if unfilled.iter().any(|field| last.may_come_from(field, original)) {
+        } else if unfilled
+            .iter()
+            .any(|field| last.may_come_from(field, original) && !is_needed(last, field.tuple))
+        {
             Likeness::Ambiguous
         } else {
             Likeness::Equal

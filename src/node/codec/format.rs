@@ -189,16 +189,14 @@ impl<T: Message> Format<T> {
         if fit >= Fit::Unproven {
             let (compact, described) = (&out[start..compact_end], &out[compact_end..]);
             let likeness = catching(|| {
-                let mut unfilled = Vec::new();
-                let copy = described::read_back(&described[1..], &mut unfilled)?;
-                compare(message, &copy, &unfilled)
+                compare(message, &|survey| described::read_back(&described[1..], survey))
             });
 
             // A subscriber with the same complete shape reads postcard as this type does.
             if !matches!(likeness, Ok(Likeness::Equal | Likeness::Ambiguous))
                 && is_same_shape
                 && self.shape.is_complete()
-                && catching(|| compare(message, &read_compact(&compact[1..])?, &[]))
+                && catching(|| compare(message, &|_| read_compact(&compact[1..])))
                     .is_ok_and(|it| it == Likeness::Equal)
             {
                 out.truncate(compact_end);

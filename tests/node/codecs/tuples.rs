@@ -62,6 +62,7 @@ fn an_element_does_not_arrive_in_an_earlier_field() {
     refused(Query { price: Some(UPPER), pair: (1, LOWER) });
     refused(Query { price: Some(LOWER), pair: (1, UPPER) });
     refused(Required(None, Some(9)));
+    refused(vec![Required(None, Some(9))]);
 }
 
 #[test]
@@ -100,6 +101,37 @@ fn a_tuple_without_an_address_is_refused_if_a_later_field_has_the_type_of_its_la
     refused(BTreeMap::from([(1, Filter::Price(None, Some(9)))]));
     refused(Adjacent::Price(None, Some(9)));
     DryRun.refuses::<Vec<Price>>(vec![LOWER], "a tuple omits a field");
+}
+
+#[test]
+fn a_tuple_that_needs_all_of_its_written_fields_arrives_from_any_place() {
+    fn is_zero(height: &i32) -> bool {
+        *height == 0
+    }
+    messages! {
+        struct Point(i32, i32, #[serde(default, skip_serializing_if = "is_zero")] i32);
+        enum Shape {
+            Dot(Option<u32>, #[serde(default, skip_serializing_if = "Option::is_none")] Option<u32>),
+        }
+    }
+    kept(vec![Point(1, 2, 3), Point(4, 5, 0), Point(0, 0, 0)]);
+    kept(Box::new(Point(4, 5, 0)));
+    kept(vec![Shape::Dot(None, None), Shape::Dot(Some(1), None), Shape::Dot(None, Some(2))]);
+    refused((vec![Shape::Dot(Some(1), None)], vec![Filter::Price(None, Some(9))]));
+}
+
+#[test]
+fn a_field_that_is_omitted_without_a_default_hides_no_move() {
+    messages! {
+        struct Names(
+            #[serde(skip_serializing_if = "String::is_empty")] String,
+            String,
+            #[serde(default, skip_serializing_if = "String::is_empty")] String,
+        );
+    }
+    let names = |first: &str| Names(first.into(), "b".into(), "c".into());
+    kept(vec![names("a")]);
+    refused(vec![names("a"), names("")]);
 }
 
 #[test]

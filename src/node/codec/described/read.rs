@@ -10,8 +10,9 @@ use super::cbor::{Input, malformed};
 use crate::codec::depth::{Depth, on_large_stack};
 use crate::codec::error::{Error, Result};
 use crate::codec::message::Message;
+use crate::codec::survey::Survey;
 use crate::codec::tokens::{Number, Token};
-use crate::codec::tuples::{Form, Kind, Unfilled, note};
+use crate::codec::tuples::Kind;
 
 type Names = &'static [&'static str];
 
@@ -22,18 +23,19 @@ type Names = &'static [&'static str];
 const SHALLOW_LEVELS_MAX: usize = 16;
 
 pub(in crate::node::codec) fn read<T: Message>(bytes: &[u8]) -> Result<T> {
-    read_back(bytes, &mut Vec::new())
+    read_back(bytes, &mut Survey::default())
 }
 
-/// Reads a message, and notes the fields of its tuples for which it has no element.
+/// Reads a message, and passes its tuples through a survey.
 pub(in crate::node::codec) fn read_back<T: Message>(
     bytes: &[u8],
-    unfilled: &mut Vec<Unfilled>,
+    survey: &mut Survey,
 ) -> Result<T> {
-    let mut reader = Reader::new(bytes, SHALLOW_LEVELS_MAX);
-    let message = reader.message(bytes, unfilled);
+    let mut reader = Reader::new(bytes, SHALLOW_LEVELS_MAX, survey);
+    let message = reader.message(bytes);
     if reader.needs_large_stack {
-        return on_large_stack(|| Reader::new(bytes, usize::MAX).message(bytes, unfilled));
+        drop(reader);
+        return on_large_stack(move || Reader::new(bytes, usize::MAX, survey).message(bytes));
     }
     message
 }
@@ -45,30 +47,29 @@ struct Reader<'de> {
     buffered_levels_left: usize,
     needs_large_stack: bool,
     audit: Audit<'de>,
-    unfilled: Vec<Unfilled>,
+    survey: &'de Survey,
     /// The name of a field that has just been read.
     identifier: Option<&'de str>,
 }
 
 impl<'de> Reader<'de> {
-    fn new(bytes: &'de [u8], buffered_levels_left: usize) -> Self {
+    fn new(bytes: &'de [u8], buffered_levels_left: usize, survey: &'de Survey) -> Self {
         Self {
             input: Input::new(bytes),
             depth: Depth::default(),
             buffered_levels_left,
             needs_large_stack: false,
             audit: Audit::default(),
-            unfilled: Vec::new(),
+            survey,
             identifier: None,
         }
     }
 
-    fn message<T: Message>(&mut self, bytes: &[u8], unfilled: &mut Vec<Unfilled>) -> Result<T> {
+    fn message<T: Message>(&mut self, bytes: &[u8]) -> Result<T> {
         let message = T::deserialize(&mut *self)?;
         self.input.finish()?;
         self.audit.check_numbers(bytes, &message)?;
         self.audit.check_fields(&message)?;
-        std::mem::swap(unfilled, &mut self.unfilled);
         Ok(message)
     }
 
@@ -112,11 +113,11 @@ impl<'de> Reader<'de> {
         fields: usize,
         visitor: V,
     ) -> Result<V::Value> {
-        let form = Form { kind, len: 0 };
+        let survey = self.survey;
         match self.input.next()? {
             Token::Some => self.nested(|reader| visitor.visit_some(reader)),
             Token::Array => self
-                .nested(|reader| visitor.visit_seq(Elements { reader, form, fields }))
+                .nested(|reader| survey.visit(kind, fields, visitor, reader))
                 .and_then(|value| self.end(value)),
             Token::Map => self.map(None, visitor),
             token => scalar(token, visitor),
@@ -335,30 +336,6 @@ impl<'de> de::SeqAccess<'de> for Reader<'de> {
             Token::End => Ok(None),
             _ => seed.deserialize(self).map(Some),
         }
-    }
-}
-
-/// The elements of a tuple.
-struct Elements<'r, 'de> {
-    reader: &'r mut Reader<'de>,
-    /// Counts the elements that were read.
-    form: Form,
-    /// How many fields the type has stated.
-    fields: usize,
-}
-
-impl<'de> de::SeqAccess<'de> for Elements<'_, 'de> {
-    type Error = Error;
-
-    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
-        if let Token::End = self.reader.input.peek()? {
-            if self.form.len < self.fields {
-                note(&mut self.reader.unfilled, Unfilled::new::<S::Value>(self.form));
-            }
-            return Ok(None);
-        }
-        self.form.len += 1;
-        seed.deserialize(&mut *self.reader).map(Some)
     }
 }
 
