@@ -86,8 +86,8 @@ pub(crate) enum Command {
     /// Counts the instructions for one message in each target and each form of receiving, and for each call among many
     /// handles. Needs valgrind installed.
     Count {
-        /// The scenarios to count, `forms`, or `crowds`, which fails if a call costs too much among 10,000 handles
-        /// [default: all that have a target, the forms and the crowds].
+        /// The scenarios to count, `forms`, `hop`, or `crowds`, which fails if a call costs too much among 10,000
+        /// handles [default: all that have a target, and these three].
         #[arg(value_parser = PossibleValuesParser::new(target_scenarios().into_iter().chain(count::TABLES)))]
         scenario: Vec<String>,
         /// More peers to count where they support the scenario, separated by commas.
@@ -101,6 +101,13 @@ pub(crate) enum Command {
     /// Runs one form of receiving for `count`.
     #[command(hide = true)]
     Form { name: String, messages: u64 },
+    /// Runs the round trips of `count hop`.
+    #[command(hide = true)]
+    Trips {
+        trips: usize,
+        #[arg(long)]
+        bare: bool,
+    },
     /// Runs one scene of `count crowds`.
     #[command(hide = true)]
     Crowd { scene: String, others: usize },

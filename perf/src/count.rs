@@ -3,7 +3,7 @@
 //! Each contender runs twice, the second time with twice the messages. The difference contains
 //! neither the start of the process nor the set-up of the channels.
 //!
-//! A third table has the calls in [`crowds`] of other handles.
+//! A third table has the calls in [`crowds`] of other handles, and a fourth one a hop between two nodes.
 
 pub(crate) mod crowds;
 pub(crate) mod forms;
@@ -23,7 +23,9 @@ use crate::{progress, scenario, targets};
 const FORMS: &str = "forms";
 /// The argument that selects the [`crowds`].
 const CROWDS: &str = "crowds";
-pub(crate) const TABLES: [&str; 2] = [FORMS, CROWDS];
+/// The argument that selects a hop between two nodes.
+const HOP: &str = "hop";
+pub(crate) const TABLES: [&str; 3] = [FORMS, HOP, CROWDS];
 
 const LEGEND: &str = "\
 Instructions of all threads for one message, round trip or visit, without those of the kernel. Valgrind
@@ -34,6 +36,10 @@ no count, because theirs would depend on the time and the scheduler.";
 const FORMS_LEGEND: &str = "\
 Instructions for one send and one receive of a single message on one thread, with those of the loop around them.
 The row of three members has three receives.";
+
+const HOP_LEGEND: &str = "\
+Instructions for one way of a round trip, with those of quinn and tokio. The acknowledgements of a subscriber go by
+the time, so the count is higher on a busy machine.";
 
 const CROWDS_LEGEND: &str = "\
 Instructions for the calls of a row on one thread, among 10 and among 10,000 other handles. A count may at most
@@ -53,6 +59,9 @@ pub(crate) fn run(names: &[String], more: &[ContenderId], out: &mut impl Write) 
     }
     if names.is_empty() || names.iter().any(|name| name == FORMS) {
         tables.push(format!("{}\n\n{FORMS_LEGEND}", table_of_forms()?));
+    }
+    if names.is_empty() || names.iter().any(|name| name == HOP) {
+        tables.push(format!("{}\n\n{HOP_LEGEND}", table_of_hop()?));
     }
     let mut failed = Vec::new();
     if names.is_empty() || names.iter().any(|name| name == CROWDS) {
@@ -96,7 +105,7 @@ fn table_of_forms() -> Result<String> {
     let mut rows = Vec::new();
     for form in forms::ALL {
         progress::print_line(form.name);
-        let total = |messages| instructions_of_form(form.name, messages);
+        let total = |messages: u64| instructions_of(&["form", form.name, &messages.to_string()]);
         let ours = ((total(2 * SHORT)? - total(SHORT)?) / SHORT as f64).round();
         let verdict = if ours <= form.instructions_max.into() { "reached" } else { "missed" };
         rows.push([
@@ -107,6 +116,24 @@ fn table_of_forms() -> Result<String> {
         ]);
     }
     Ok(gauge::markdown(["form", "ours", "at most", "verdict"], rows))
+}
+
+/// Counts a hop between two nodes, and one on a bare stream of quinn.
+fn table_of_hop() -> Result<String> {
+    const TRIPS: u32 = 2_000;
+    const RATIO_MAX: f64 = 1.5;
+
+    progress::print_line(HOP);
+    let count = |options: &[&str]| -> Result<f64> {
+        let total =
+            |trips: u32| instructions_of(&[&["trips", &trips.to_string()], options].concat());
+        Ok((total(2 * TRIPS)? - total(TRIPS)?) / f64::from(2 * TRIPS))
+    };
+    let (ours, bare) = (count(&[])?, count(&["--bare"])?);
+    let verdict = if ours <= RATIO_MAX * bare { "reached" } else { "missed" };
+    let [ours, bare, ratio, max] = [ours, bare, ours / bare, RATIO_MAX].map(gauge::digits);
+    let rows = vec![[ours, bare, ratio, max, verdict.into()]];
+    Ok(gauge::markdown(["a hop", "bare quinn's", "ratio", "at most", "verdict"], rows))
 }
 
 /// The instructions for one message.
@@ -126,12 +153,13 @@ fn instructions(job: &Job) -> Result<f64> {
     total(&job.spawn(callgrind()?)?.stderr)
 }
 
-fn instructions_of_form(name: &str, messages: u64) -> Result<f64> {
-    let output = callgrind()?.args(["form", name, &messages.to_string()]).output()?;
+fn instructions_of(arguments: &[&str]) -> Result<f64> {
+    let output = callgrind()?.args(arguments).output()?;
     let log = String::from_utf8_lossy(&output.stderr);
     if !output.status.success() {
         return Err(Failure::Child(format!(
-            "{name}: the child ended with {}\n{log}",
+            "{}: the child ended with {}\n{log}",
+            arguments.join(" "),
             output.status
         )));
     }

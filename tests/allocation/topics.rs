@@ -2,12 +2,14 @@
 //!
 //! Both nodes run on the thread of the test, so its counts have all of their memory, and that of quinn.
 
+use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use mainspring::node::link::Outgoing;
 use mainspring::node::{Message, Node, Secret, Topic};
-use mainspring::{Broadcaster, Engine, Receiver, TryRecvError};
+use mainspring::{Broadcaster, Engine, Receiver, Seq, TryRecvError};
 use quinn::{ClientConfig, Endpoint, ServerConfig};
 use rustls::RootCertStore;
 use rustls::pki_types::PrivateKeyDer;
@@ -118,6 +120,40 @@ async fn a_round_trip_has_at_most_four_allocations_beyond_those_of_quinn() {
     for count in [round_trip_of_topics(MESSAGE).await, round_trip_of_topics([7_u64; 8]).await] {
         assert!(count <= bare + 4, "{count} allocations, and {bare} with quinn alone");
     }
+}
+
+/// A link frees its buffers four times a second. A new lane would be larger than all that a message allocates.
+#[tokio::test]
+async fn a_lane_that_is_in_use_is_not_allocated_anew() {
+    const CAPACITY: usize = 1 << 16;
+    let nodes = two_nodes();
+    let mut route = Route::open(nodes.each_ref(), "ticks", CAPACITY).await;
+    let (began, mut earlier) = (Instant::now(), None::<Instant>);
+    while began.elapsed() < Duration::from_secs(1) {
+        let (before, earlier) = (ASKED.get().1, earlier.replace(Instant::now()));
+        route.carry(&MESSAGE, 1, drop).await;
+        let was_in_use = earlier.is_some_and(|it| it.elapsed() < Duration::from_millis(200));
+        assert!(!was_in_use || ASKED.get().1 - before < CAPACITY * size_of::<Bytes>());
+    }
+}
+
+#[test]
+fn a_link_takes_no_more_for_short_chunks_than_their_bytes_and_their_entries() {
+    const CHUNKS: u64 = 2048;
+    // The entry in the queue, and the count of references that the stream needs.
+    const ENTRY_BYTES: usize = 80;
+    let mut link = Outgoing::new(Seq::ZERO);
+    let held = super::kept_by(|| {
+        for seq in 1..=CHUNKS {
+            link.push(Seq::new(seq), |out| out.write_all(&[7; 454])).unwrap();
+            link.flush();
+            link.next_write().unwrap();
+        }
+    });
+    assert!(
+        held as usize <= link.kept_bytes() + CHUNKS as usize * ENTRY_BYTES + (8 << 10),
+        "{held}"
+    );
 }
 
 /// The count includes the allocations of quinn.

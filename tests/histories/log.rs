@@ -9,6 +9,7 @@ use mainspring::{Reason, Seq};
 use parking_lot::Mutex;
 
 use crate::message::{Job, JobId};
+use crate::progress::Scene;
 use crate::services::Note;
 use crate::step::{Call, Habits, Route, Run, Stamp, Step, Sub, TopicName};
 
@@ -85,6 +86,7 @@ pub enum Entry {
         node: Run,
     },
     Settled,
+    Played(Scene),
     Stuck(String),
     Panicked(String),
 }

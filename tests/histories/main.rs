@@ -6,10 +6,11 @@
 //! | file | content |
 //! |---|---|
 //! | `message`, `step`, `log` | what is sent, what is done, and what is seen |
-//! | `network`, `entropy` | what replaces the system |
+//! | `network` | what replaces the system |
 //! | `sender`, `reader`, `program` | a user's program on one node |
 //! | `world`, `script` | all nodes and their time; the choice of the steps |
 //! | `services` | a second family of histories, with requests, pools and feeds |
+//! | `progress` | a third one, in which topics and jobs compete for a slow line and for workers |
 //! | `check` | the promises |
 //! | `written`, `raised_lives` | histories with fixed steps |
 //! | `coverage`, `campaign` | many histories, each in a process of its own |
@@ -20,14 +21,13 @@
 mod campaign;
 mod check;
 mod coverage;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-mod entropy;
 #[path = "../support/journal.rs"]
 mod journal;
 mod log;
 mod message;
 mod network;
 mod program;
+mod progress;
 mod raised_lives;
 mod reader;
 mod script;
@@ -59,6 +59,16 @@ const SERVICES: Family = Family {
     required: check::services::REQUIRED,
 };
 
+const PROGRESS: Family = Family {
+    test: "each_topic_and_each_job_gets_on",
+    alias: "progress-histories",
+    histories: 8,
+    play: progress::play,
+    violations: progress::violations,
+    seen: progress::seen,
+    required: progress::REQUIRED,
+};
+
 fn setting(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
     Some(text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text:?}")))
@@ -83,6 +93,11 @@ fn every_history_keeps_the_promises() {
 #[test]
 fn requests_pools_and_feeds_keep_their_promises() {
     run(&SERVICES);
+}
+
+#[test]
+fn each_topic_and_each_job_gets_on() {
+    run(&PROGRESS);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::{BATCH, Figures, SIZE, median_time, round_trips};
+use super::{BATCH, Figures, SIZE, median_time};
 
 /// The name in the certificate.
 pub(super) const NAME: &str = "far.end";
@@ -52,6 +52,7 @@ pub(super) async fn send(
     mut to: impl AsyncWrite + Unpin,
     mut from: impl AsyncRead + Unpin,
     time: Duration,
+    trips: usize,
 ) -> Figures {
     let (began, mut sent) = (Instant::now(), 0);
     while began.elapsed() < time {
@@ -68,8 +69,8 @@ pub(super) async fn send(
     to.flush().await.expect("the far end reads");
     from.read_exact(&mut answer).await.expect("the far end answers");
     let rate = sent as f64 / began.elapsed().as_secs_f64();
-    let mut times = Vec::with_capacity(round_trips(time));
-    for _ in 0..round_trips(time) {
+    let mut times = Vec::with_capacity(trips);
+    for _ in 0..trips {
         let began = Instant::now();
         to.write_all(&last).await.expect("the far end reads");
         to.flush().await.expect("the far end reads");

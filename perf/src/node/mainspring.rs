@@ -8,6 +8,7 @@ use mainspring::Engine;
 use mainspring::node::{Message, Node, Secret};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use tokio::runtime::Handle;
 
 use super::{BATCH, Ends, Figures, SIZE, median_time, round_trips};
 
@@ -98,13 +99,41 @@ impl<'de> Deserialize<'de> for Block {
     }
 }
 
+/// Where the tasks of a node run.
+#[derive(Clone, Copy)]
+pub(super) enum Threads {
+    /// On the thread of its end.
+    Shared,
+    /// On a thread of its own, which is the default.
+    Own,
+}
+
 pub(super) fn measure<T: Payload>(ends: &Ends, time: Duration) -> Figures {
+    run::<T>(ends, Threads::Shared, time, round_trips(time))
+}
+
+pub(super) fn measure_with_own_threads(ends: &Ends, time: Duration) -> Figures {
+    run::<Block>(ends, Threads::Own, time, round_trips(time))
+}
+
+/// Sends for this time, and then makes so many round trips.
+pub(super) fn run<T: Payload>(
+    ends: &Ends,
+    threads: Threads,
+    time: Duration,
+    trips: usize,
+) -> Figures {
     let secret = Secret::generate();
-    let builder = || Node::builder().secret(secret.clone()).listen("127.0.0.1:0");
-    let far = builder().runtime(ends.far.clone()).start(&Engine::new()).expect("a socket");
-    let join = [far.address().to_string()];
-    let near = builder().join(join).runtime(ends.near.clone());
-    let near = near.start(&Engine::new()).expect("a socket");
+    let start = |end: &Handle, seed: Option<String>| {
+        let builder = Node::builder().secret(secret.clone()).listen("127.0.0.1:0").join(seed);
+        let builder = match threads {
+            Threads::Shared => builder.runtime(end.clone()),
+            Threads::Own => builder,
+        };
+        builder.start(&Engine::new()).expect("a socket")
+    };
+    let far = start(&ends.far, None);
+    let near = start(&ends.near, Some(far.address().to_string()));
     let open = |node: &Node, name| node.topic::<T>(name).expect("a valid name");
     let (messages, answers) = (open(&near, "messages"), open(&far, "answers"));
     let mut received = open(&far, "messages").subscribe().expect("the node runs");
@@ -140,8 +169,8 @@ pub(super) fn measure<T: Payload>(ends: &Ends, time: Duration) -> Figures {
         sender.send_async(last.clone()).await.expect("the engine is open");
         answered.recv_async().await.expect("the far end answers");
         let rate = sent as f64 / began.elapsed().as_secs_f64();
-        let mut times = Vec::with_capacity(round_trips(time));
-        for _ in 0..round_trips(time) {
+        let mut times = Vec::with_capacity(trips);
+        for _ in 0..trips {
             let began = Instant::now();
             sender.send_async(last.clone()).await.expect("the engine is open");
             answered.recv_async().await.expect("the far end answers");

@@ -44,10 +44,11 @@ pub(crate) struct Contender {
     pub(crate) measure: fn(&Ends, Duration) -> Figures,
 }
 
-const OURS: [Contender; 3] = [
+const OURS: [Contender; 4] = [
     Contender { name: "a block", measure: mainspring::measure::<mainspring::Block> },
     Contender { name: "`Bytes`", measure: mainspring::measure::<bytes::Bytes> },
     Contender { name: "a struct", measure: mainspring::measure::<mainspring::Order> },
+    Contender { name: "a block, node threads", measure: mainspring::measure_with_own_threads },
 ];
 
 /// The peer that encodes a struct, and is compared only with that.
@@ -72,7 +73,8 @@ pub(crate) fn run(
             "Two ends, each with one thread, send messages of {SIZE} bytes over the loopback interface for {time:?}, \
              and then {} round trips. The peers are a bare stream of quinn and TCP with rustls, which \
              write batches of the same size. quinn has the settings of a node. The peer postcard encodes the struct \
-             on such a stream, and hands it to a task through tokio's channel.",
+             on such a stream, and hands it to a task through tokio's channel. With node threads, each node has a \
+             further thread, as it has by default.",
             round_trips(time)
         );
         ("node", &OURS[..], &PLAIN[..], method)
@@ -92,7 +94,7 @@ pub(crate) fn run(
             // A plain peer's run is compared with each type of message.
             let (name, messages) = match ours.get(index..=index) {
                 Some(own) => ("mainspring", own),
-                None if contenders[index].name == TYPED => (TYPED, &OURS[2..]),
+                None if contenders[index].name == TYPED => (TYPED, &OURS[2..3]),
                 None => (contenders[index].name, ours),
             };
             for message in messages {
@@ -110,6 +112,23 @@ pub(crate) fn run(
         }
     }
     tally.finish(out)
+}
+
+/// Makes so many round trips and nothing else, between two nodes or on a bare stream of quinn.
+#[allow(dead_code, reason = "the program for the brokers has this module, too")]
+pub(crate) fn run_trips(trips: usize, is_bare: bool) -> io::Result<()> {
+    let ends = Ends::start()?;
+    if is_bare {
+        quinn::run(&ends, Duration::ZERO, trips);
+    } else {
+        mainspring::run::<mainspring::Block>(
+            &ends,
+            mainspring::Threads::Shared,
+            Duration::ZERO,
+            trips,
+        );
+    }
+    Ok(())
 }
 
 /// Prints the rates of a subscription and of a bare stream over a long distance.

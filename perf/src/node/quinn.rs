@@ -10,13 +10,18 @@ use quinn::{ClientConfig, Endpoint, RecvStream, SendStream, ServerConfig, TokioR
 use tokio::runtime::Handle;
 
 use super::connection::{NAME, bind, receive, send, tls};
-use super::{Ends, Figures};
+use super::{Ends, Figures, round_trips};
 
 /// The default of a node.
 const UNHANDLED_MAX: usize = 1 << 20;
 
 pub(super) fn measure(ends: &Ends, time: Duration) -> Figures {
-    over_stream(ends, move |to, from| send(to, from, time), receive)
+    run(ends, time, round_trips(time))
+}
+
+/// Sends for this time, and then makes so many round trips.
+pub(super) fn run(ends: &Ends, time: Duration, trips: usize) -> Figures {
+    over_stream(ends, move |to, from| send(to, from, time, trips), receive)
 }
 
 /// Opens a stream between the ends, and runs a task at each.

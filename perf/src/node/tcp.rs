@@ -31,7 +31,7 @@ pub(super) fn measure(ends: &Ends, time: Duration) -> Figures {
         let name = ServerName::try_from(NAME).expect("a name");
         let stream = TlsConnector::from(Arc::new(client)).connect(name, stream).await;
         let (answers, messages) = tokio::io::split(stream.expect("the far end accepts"));
-        done.send(send(messages, answers, time).await).ok();
+        done.send(send(messages, answers, time, super::round_trips(time)).await).ok();
     });
     figures.recv().expect("the near end has not failed")
 }

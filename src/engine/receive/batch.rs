@@ -17,6 +17,7 @@ use crate::sync::Local;
 impl<T: Send + 'static> Receiver<T> {
     /// Waits for a message, then passes it and the messages behind it, up to `max`, to `f`. Returns how many.
     ///
+    /// A message counts as handled when `f` returns, unless the receiver is a [stage](Self::stage).
     /// Slots of a sender's lane become free when a quarter of the lane has been read, and at the end of the batch.
     ///
     /// ```
@@ -52,6 +53,7 @@ impl<T: Send + 'static> Receiver<T> {
 
     /// Passes the messages that are there now, up to `max`, to `f`. Returns how many.
     ///
+    /// A message counts as handled when `f` returns, unless the receiver is a [stage](Self::stage).
     /// Slots of a sender's lane become free when a quarter of the lane has been read, and at the end of the batch.
     ///
     /// # Blocking
@@ -81,12 +83,18 @@ impl<T: Send + 'static> Receiver<T> {
     ///
     /// Returns how many. The call does not wait for a full batch.
     ///
+    /// A message counts as handled when `f` returns. So a program that writes the batch after the call makes its
+    /// receiver a [stage](Self::stage). Otherwise a node would not repeat the batch of a worker that is killed.
+    ///
     /// ```
     /// use std::time::Duration;
     /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
+    /// rx.stage();
     /// tx.send_batch([1, 2, 3])?;
     /// let (mut rows, timeout) = (Vec::new(), Duration::from_millis(1));
     /// assert_eq!(rx.recv_batch_timeout(100, timeout, |_, row| rows.push(row))?, 3);
+    /// println!("{rows:?}"); // the write
+    /// rx.handled(mainspring::Seq::MAX); // all that it has received
     /// assert!(rx.recv_batch_timeout(100, timeout, |_, row| rows.push(row)).unwrap_err().is_timeout());
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```

@@ -182,7 +182,7 @@ impl<T: Send + 'static> EventReader<T> {
             dependencies.publish(passed);
             dependencies.report_next(next.unwrap_or(0));
             if let (None, Some(activity)) = (next, &dependencies.activity) {
-                activity.note_idle();
+                activity.note_empty_look();
             }
         }
         next
@@ -438,6 +438,13 @@ impl<T: Send + 'static> Reader for EventReader<T> {
     #[inline]
     fn spin(&mut self) -> bool {
         self.runs.spin_on_lanes()
+    }
+
+    #[inline]
+    fn note_empty_try(&self) {
+        if let Some(activity) = self.dependencies.as_ref().and_then(|it| it.activity.as_ref()) {
+            activity.note_empty_try();
+        }
     }
 
     #[inline]

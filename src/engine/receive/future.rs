@@ -52,6 +52,7 @@ impl<T: Send + 'static> Receiver<T> {
 
     /// Waits as a task for a message, then passes it and the messages behind it, up to `max`, to `f`. Returns how many.
     ///
+    /// A message counts as handled when `f` returns, unless the receiver is a [stage](Self::stage).
     /// Slots of a sender's lane become free when a quarter of the lane has been read, and at the end of the batch.
     /// A poll waits for no pass of another thread: the batch then ends with the messages that were handed out.
     ///

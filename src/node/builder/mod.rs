@@ -265,7 +265,8 @@ impl Builder {
     /// Sets how many bytes the node keeps for each subscriber on another node until it has handled them: 1 MiB by
     /// default.
     ///
-    /// A subscriber that is further behind applies backpressure. For a worker or a server, its prefetch is the limit.
+    /// A subscriber that is further behind applies backpressure. For a worker, only the jobs count that it has not
+    /// begun. For a server, its prefetch is the only limit.
     ///
     /// More bytes help where round trips take long. Set them on both nodes: the subscriber's node lets 256 KiB of a
     /// subscription be on their way, plus what this limit has above its default. A subscription needs its rate times

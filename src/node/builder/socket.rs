@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
+use quinn::AsyncUdpSocket;
 use socket2::{Domain, Type};
 
 use crate::node::connect::Host;
@@ -26,7 +26,10 @@ impl Socket {
     /// Registers the socket with the current runtime.
     pub(super) fn register(self) -> io::Result<Arc<dyn AsyncUdpSocket>> {
         match self {
-            Self::System(socket) => TokioRuntime.wrap_udp_socket(socket),
+            #[cfg(target_os = "linux")]
+            Self::System(socket) => Ok(Arc::new(crate::node::core::EpollSocket::new(socket)?)),
+            #[cfg(not(target_os = "linux"))]
+            Self::System(socket) => quinn::Runtime::wrap_udp_socket(&quinn::TokioRuntime, socket),
             Self::Simulated(socket) => Ok(socket),
         }
     }

@@ -1,9 +1,12 @@
 //! `Core`: the parts of a node, which its handles and its tasks share.
 //!
 //! `tasks`, `port`, `address`, `transport` and `monitor` are five of the parts. `upkeep` looks after the topics.
-//! `leave` ends them all. `quic` has the settings of connections, and tells when their way is cut.
+//! `leave` ends them all. `quic` has the settings of connections, and tells when their way is cut. On Linux,
+//! `epoll` has the socket behind the port.
 
 mod address;
+#[cfg(target_os = "linux")]
+mod epoll;
 mod leave;
 mod monitor;
 mod port;
@@ -13,6 +16,8 @@ mod transport;
 mod upkeep;
 
 pub(super) use address::{OwnAddress, canonical, obstacle};
+#[cfg(target_os = "linux")]
+pub(super) use epoll::EpollSocket;
 pub(super) use leave::{abort, cut_off, leave};
 pub(super) use monitor::Monitors;
 pub use monitor::{MonitorError, RegisterError};
@@ -67,9 +72,9 @@ impl Core {
         self.events.send(event);
     }
 
-    /// Returns the reader for a new stream. It holds all that a peer with the same limits can send behind a gap.
+    /// Returns the reader for a new stream.
     pub(crate) fn reader(&self, stream: RecvStream) -> Reader {
-        Reader::new(stream, self.limits.send_window())
+        Reader::new(stream, self.limits.read_ahead())
     }
 
     /// Returns the address of the socket. After the end, it is the node's address at its start.

@@ -1,9 +1,9 @@
 //! The subscriber's half of a link.
 
 use super::{
-    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, FULL, LIMIT, Malformed, PART,
-    PART_MAX, QUERY, READY, RECALL, REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE, WANTED,
-    put_sized, take_number, take_sized, take_varint,
+    ABANDONED, ACKNOWLEDGED, CLOCK, CLOSE, COMPLETE, CONFIRMED, DRAIN, FINISHED, FULL, LIMIT,
+    Malformed, PART, PART_MAX, QUERY, READY, RECALL, REJECTED, RESPONSE, SIZED, SKIPPED, STOP,
+    UNDECODABLE, WANTED, put_sized, take_number, take_sized, take_varint,
 };
 use crate::Seq;
 use crate::base::varint;
@@ -54,6 +54,8 @@ pub enum Note<'a> {
     Limit(u64),
     /// The publisher asks for the worker's [`Status`](super::Status). It has sent so many jobs in all.
     Query(u64),
+    /// No further message comes. The link goes on until the subscriber has handled the rest.
+    Complete,
 }
 
 /// Why a stream cannot be read any further.
@@ -171,6 +173,7 @@ impl Incoming {
             CONFIRMED => Note::Confirmed(take_number(&mut body)?),
             ABANDONED => Note::Abandoned(take_number(&mut body)?),
             FULL => Note::Full,
+            COMPLETE => Note::Complete,
             RECALL => Note::Recall(take_number(&mut body)?),
             LIMIT => Note::Limit(take_number(&mut body)?),
             QUERY => Note::Query(take_number(&mut body)?),
@@ -259,6 +262,11 @@ impl Incoming {
     /// The bytes that [stop](Self::stop) the link of a subscriber whose node stays.
     pub fn drain() -> Vec<u8> {
         vec![DRAIN, 0]
+    }
+
+    /// The bytes that ask for [`Note::Complete`], after a stop or a drain.
+    pub fn close() -> Vec<u8> {
+        vec![CLOSE, 0]
     }
 }
 

@@ -37,6 +37,7 @@ const FULL: u8 = 20;
 const RECALL: u8 = 21;
 const LIMIT: u8 = 22;
 const QUERY: u8 = 23;
+const COMPLETE: u8 = 24;
 
 /// The kinds of requests.
 const ACKNOWLEDGED: u8 = 1;
@@ -50,6 +51,7 @@ const PART: u8 = 19;
 const RESPONSE: u8 = 20;
 const READY: u8 = 21;
 const STATUS: u8 = 22;
+const CLOSE: u8 = 23;
 
 /// From this kind on, a record or a request states its length. So a node can pass over one that it does not know.
 const SIZED: u8 = 16;
@@ -98,7 +100,7 @@ pub struct Status {
     pub begun_total: u64,
     /// How many jobs of other publishers wait at the worker.
     pub others_waiting: u64,
-    /// The worker has asked for a job, and has none to begin.
+    /// The worker waits or polls for a job, and has none to begin.
     pub is_idle: bool,
 }
 

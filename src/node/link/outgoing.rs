@@ -5,9 +5,10 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::{
-    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, FULL, LIMIT, Malformed,
-    NOT_UNDERSTOOD, PART, Packer, QUERY, READY, RECALL, REJECTED, RESPONSE, SIZED, SKIPPED, STATUS,
-    STOP, Status, UNDECODABLE, WANTED, put_sized, take_number, take_sized, take_varint,
+    ABANDONED, ACKNOWLEDGED, CLOCK, CLOSE, COMPLETE, CONFIRMED, DRAIN, FINISHED, FULL, LIMIT,
+    Malformed, NOT_UNDERSTOOD, PART, Packer, QUERY, READY, RECALL, REJECTED, RESPONSE, SIZED,
+    SKIPPED, STATUS, STOP, Status, UNDECODABLE, WANTED, put_sized, take_number, take_sized,
+    take_varint,
 };
 use crate::Seq;
 use crate::base::varint;
@@ -17,6 +18,8 @@ const BUFFER: usize = 128 << 10;
 /// An idle link keeps a buffer of up to this size, and the space for so many chunks.
 const IDLE_BUFFER: usize = 256;
 const IDLE_CHUNKS: usize = 4;
+/// Short chunks share blocks only while the link keeps less than this. So the unused ends of blocks do not add up.
+const PACKED_BYTES_MAX: usize = 16 << 10;
 
 /// Turns messages into a stream, and keeps them until the subscriber has handled them.
 #[derive(Debug)]
@@ -106,6 +109,8 @@ pub enum Request {
     Ready(u64),
     /// The answer to a query.
     Status(Status),
+    /// It drains, and wants to be told when no further message comes.
+    Close,
 }
 
 impl Request {
@@ -208,7 +213,10 @@ impl Outgoing {
         if self.buffer.capacity() > BUFFER {
             return std::mem::take(&mut self.buffer).into_boxed_slice().into();
         }
-        let bytes = self.packer.copy(&self.buffer);
+        let bytes = match self.kept_bytes < PACKED_BYTES_MAX {
+            true => self.packer.copy(&self.buffer),
+            false => Bytes::copy_from_slice(&self.buffer),
+        };
         self.buffer.clear();
         bytes
     }
@@ -239,6 +247,11 @@ impl Outgoing {
     /// Asks for the status of a worker that was sent so many jobs. Another stream does not repeat that.
     pub fn push_query(&mut self, jobs: u64) {
         self.to_write.push_back(note(QUERY, jobs));
+    }
+
+    /// Tells a subscriber that no further message comes. Another stream does not repeat that.
+    pub fn push_complete(&mut self) {
+        self.to_write.push_back(note(COMPLETE, self.sent));
     }
 
     /// The bytes that tell a subscriber how many bytes the publisher sends before it waits for an acknowledgement.
@@ -429,6 +442,7 @@ fn sized_request(kind: u8, mut body: &[u8]) -> Result<Request, Malformed> {
         FINISHED => Request::Finished(take_number(&mut body)?),
         REJECTED => Request::Rejected(take_number(&mut body)?, body.to_vec()),
         DRAIN => Request::Drain,
+        CLOSE => Request::Close,
         READY => Request::Ready(take_number(&mut body)?),
         STATUS => Request::Status(Status::take(&mut body)?),
         PART => take_number(&mut body).map(|_| Request::Part(body.to_vec()))?,

@@ -117,8 +117,21 @@ impl Local {
         drop(follow);
     }
 
-    /// Waits until a drain has put everything into the subscriber's lanes. Returns whether nothing was lost.
-    pub(super) async fn handed_over(&self) -> bool {
+    /// Waits until a drain has put everything into the subscriber's lanes.
+    pub(super) async fn handed_over(&self) {
+        // Any other subscriber has handled everything when it asks for more. So its receiver can close after its links,
+        // when the publishers know that.
+        if self.worker().is_some() || self.receiver.address.endpoint.stage().is_some() {
+            self.subscription.begin_closing();
+        }
+        self.subscription.supplied().await;
+        if let Some(member) = self.forwarder() {
+            member.finished().await;
+        }
+    }
+
+    /// Waits until the tasks of a drain have ended. Returns whether nothing was lost.
+    async fn tasks_ended(&self) -> bool {
         let is_whole = self.subscription.links_ended().await;
         match &self.route {
             Route::Member => is_whole,
@@ -132,7 +145,7 @@ impl Local {
 
     /// Waits for the end of a drain. Returns whether the subscriber has handled everything.
     pub(super) async fn drained(&self) -> bool {
-        let is_whole = self.handed_over().await & self.receiver.finished().await;
+        let is_whole = self.tasks_ended().await & self.receiver.finished().await;
         // A worker may have given up one of the last messages.
         is_whole && self.subscription.links_ended().await
     }

@@ -261,7 +261,7 @@ impl<T: Message> Topic<T> {
     /// Gives a job back to its pool, which repeats it. A job without a key prefers a worker that has not tried it.
     ///
     /// `worker` is the receiver, or its address. `seq` is the number with which it has returned the job, not
-    /// [`Delivery::seq`]. The repeat comes at once, so wait before this call if the job needs a pause. After the
+    /// [`Delivery::seq`]. The repeat can come at once, so wait before this call if the job needs a pause. After the
     /// publisher's [`redeliver`](TopicOptions::redeliver) repeats, the job is undelivered. Later jobs of its key can
     /// run before it.
     ///

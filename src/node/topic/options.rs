@@ -125,8 +125,8 @@ impl<'a> TopicOptions<'a> {
     ///
     /// Beside a slow worker, or while repeated jobs wait, a pool or a service still accepts a message for a worker that
     /// has less than an even share of the limit. So a stuck worker costs only its own jobs. In all, that makes twice
-    /// the limit, and one message more for each worker. For messages with keys, a pool does that only if its topic
-    /// [skips](Self::slow).
+    /// the limit, and one message more for each worker. Repeated jobs that wait beside stuck workers can add the limit
+    /// once more. Unless its topic [skips](Self::slow), a pool has only one message with a key beyond the limit.
     pub fn capacity_bytes(mut self, bytes: usize) -> Self {
         self.capacity_bytes = Some(bytes);
         self
@@ -189,8 +189,8 @@ impl<'a> TopicOptions<'a> {
 
     /// Sets how long a worker may run a job of this node before the job is repeated: without a limit by default.
     ///
-    /// The time for which a job waits does not count, unless its worker cannot be reached. Neither does the time
-    /// for which this process is suspended. The repeat can come 400 ms late, and later on a busy machine.
+    /// The time for which a job waits or is on its way does not count, unless its worker cannot be reached. Neither
+    /// does the time for which this process is suspended. The repeat can come 400 ms late, and later on a busy machine.
     ///
     /// The worker is not interrupted. Until it has finished, this node gives its keys to the other workers. It also
     /// does that if jobs wait at the worker, and it has begun no job of any publisher for so long.

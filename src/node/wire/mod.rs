@@ -55,8 +55,9 @@ impl Abilities {
     const SERVICES: u64 = 2;
     const RECALLS: u64 = 4;
     const QUERIES: u64 = 8;
+    const CLOSES: u64 = 16;
     pub(super) const OWN: Self =
-        Self(Self::ACCOUNTS | Self::SERVICES | Self::RECALLS | Self::QUERIES);
+        Self(Self::ACCOUNTS | Self::SERVICES | Self::RECALLS | Self::QUERIES | Self::CLOSES);
 
     /// Whether the node knows terms, [`Subscribed::Waiting`], sized records and requests, and counted ends of links.
     pub(super) fn has_accounts(self) -> bool {
@@ -76,6 +77,11 @@ impl Abilities {
     /// Whether the node answers a query for the status of a worker.
     pub(super) fn has_queries(self) -> bool {
         self.0 & Self::QUERIES != 0
+    }
+
+    /// Whether the node tells a subscriber that closes when no further message comes.
+    pub(super) fn has_closes(self) -> bool {
+        self.0 & Self::CLOSES != 0
     }
 }
 

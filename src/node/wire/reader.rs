@@ -9,21 +9,31 @@
 //!
 //! A stream needs its reader from the first byte on. After an ordered read, quinn can still have duplicates of the
 //! bytes that were read. An unordered read would return these, and quinn would miscount the end of the stream.
+//!
+//! A full reader relies on one thing that quinn does not promise: an unordered read returns the lowest offset first,
+//! also if it is a read of no bytes. `.ci/long quinn` runs the tests of this file against the newest quinn.
 
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use quinn::{ReadError, RecvStream, VarInt};
+use tokio::time::{Sleep, sleep};
 
 use super::reassembly::Reassembly;
+use crate::node::readiness::Readiness;
 
 /// A task can yield many times while it reads a backlog above this size. So each such read also empties quinn.
 const SHORT_BACKLOG_MAX: usize = 256 << 10;
+/// How often a full reader looks for the piece that it lacks. quinn promises no wake-up while it has other pieces.
+const GAP_LOOK: Duration = Duration::from_millis(2);
 
 /// The receiving half of a stream.
 pub(crate) struct Reader {
     stream: RecvStream,
+    has_piece: Readiness,
+    gap_timer: Option<Pin<Box<Sleep>>>,
     reassembly: Reassembly,
     /// quinn reports the end only once, and maybe before the reassembly is read.
     end: Option<StreamEnd>,
@@ -45,7 +55,13 @@ impl Reader {
     ///
     /// The last piece can lie one window beyond that limit.
     pub(in crate::node) fn new(stream: RecvStream, bytes_max: usize) -> Self {
-        Self { stream, reassembly: Reassembly::new(bytes_max), end: None }
+        Self {
+            stream,
+            has_piece: Readiness::new(),
+            gap_timer: None,
+            reassembly: Reassembly::new(bytes_max),
+            end: None,
+        }
     }
 
     pub(in crate::node) fn set_bytes_max(&mut self, bytes_max: usize) {
@@ -92,7 +108,7 @@ impl Reader {
 
     /// Returns the rest of a stream that the peer finishes, or none if it has more than `bytes_max`.
     #[cfg_attr(
-        not(feature = "object"),
+        not(any(test, feature = "object")),
         expect(dead_code, reason = "only objects send such streams")
     )]
     pub(crate) async fn read_to_end(
@@ -152,16 +168,7 @@ impl Reader {
         space: &mut [u8],
     ) -> Poll<Result<usize, StreamEnd>> {
         if self.reassembly.is_full() && !self.can_fill_first_gap(cx)? {
-            // quinn wakes this wait at each new piece, too. The second look finds a piece that came just before it.
-            if let Poll::Ready(reset) = pin!(self.stream.received_reset()).poll(cx) {
-                return Poll::Ready(Err(reset
-                    .ok()
-                    .flatten()
-                    .map_or(StreamEnd::Broken, StreamEnd::Reset)));
-            }
-            if !self.can_fill_first_gap(cx)? {
-                return Poll::Pending;
-            }
+            return self.poll_reset(cx).map(Err);
         }
 
         // A piece that is cut to the space needs no copy into the reassembly.
@@ -170,23 +177,159 @@ impl Reader {
         Poll::Ready(Ok(self.reassembly.add(piece.offset, &piece.bytes, space)))
     }
 
-    /// Whether quinn's next piece starts the first gap. quinn returns the lowest offset first.
+    /// Whether quinn's next piece starts the first gap. If not, the task is woken when it may.
     fn can_fill_first_gap(&mut self, cx: &mut Context<'_>) -> Result<bool, StreamEnd> {
         let Some(gap) = self.reassembly.first_gap() else { return Ok(false) };
         // A read of no bytes shows the offset, and gives the peer no credit.
-        Ok(self.poll_chunk(cx, 0)?.map(|piece| piece.offset) == Poll::Ready(gap))
+        if self.poll_chunk(cx, 0)?.map(|piece| piece.offset) == Poll::Ready(gap) {
+            self.gap_timer = None;
+            return Ok(true);
+        }
+        if self.gap_timer.insert(Box::pin(sleep(GAP_LOOK))).as_mut().poll(cx).is_ready() {
+            cx.waker().wake_by_ref();
+        }
+        Ok(false)
+    }
+
+    /// Waits for an end of the stream that discards its unread pieces.
+    fn poll_reset(&mut self, cx: &mut Context<'_>) -> Poll<StreamEnd> {
+        // This wait can take the place of a read's.
+        self.has_piece.reset();
+        match ready!(pin!(self.stream.received_reset()).poll(cx)) {
+            Ok(Some(code)) => Poll::Ready(StreamEnd::Reset(code)),
+            // All pieces have arrived. Later reads take them.
+            Ok(None) => Poll::Pending,
+            Err(_) => Poll::Ready(StreamEnd::Broken),
+        }
     }
 
     fn poll_chunk(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &Context<'_>,
         len_max: usize,
     ) -> Poll<Result<quinn::Chunk, StreamEnd>> {
-        pin!(self.stream.read_chunk(len_max, false)).poll(cx).map(|read| match read {
+        let read =
+            self.has_piece.poll(cx, |cx| pin!(self.stream.read_chunk(len_max, false)).poll(cx));
+        read.map(|read| match read {
             Ok(Some(chunk)) => Ok(chunk),
             Ok(None) => Err(StreamEnd::Finished),
             Err(ReadError::Reset(code)) => Err(StreamEnd::Reset(code)),
             Err(_) => Err(StreamEnd::Broken),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    use quinn::{Endpoint, SendStream, TransportConfig};
+    use tokio::net::UdpSocket;
+    use tokio::time::timeout;
+
+    use super::*;
+    use crate::node::Secret;
+    use crate::node::access::{Credentials, Keys};
+
+    /// Less than a packet, so that one piece fills the reader.
+    const BYTES_MAX: usize = 100;
+
+    fn content() -> Vec<u8> {
+        (0..=250).cycle().take(8000).collect()
+    }
+
+    /// Passes datagrams between the server and its client. Of the client's full ones, it loses as many as `losses` says.
+    async fn relay(
+        socket: UdpSocket,
+        server: SocketAddr,
+        client: SocketAddr,
+        losses: Arc<AtomicUsize>,
+    ) {
+        let mut buffer = [0; 2000];
+        while let Ok((len, from)) = socket.recv_from(&mut buffer).await {
+            // Relaxed: all tasks have one thread.
+            let count_loss = || losses.try_update(Relaxed, Relaxed, |it| it.checked_sub(1)).is_ok();
+            if !(from == client && len > 1000 && count_loss()) {
+                socket
+                    .send_to(&buffer[..len], if from == client { server } else { client })
+                    .await
+                    .ok();
+            }
+        }
+    }
+
+    /// Runs a test with a stream that has been sent the content, of which so many packets are lost.
+    fn with_stream(lost: usize, test: impl AsyncFnOnce(SendStream, Reader)) {
+        let run = async {
+            let local = SocketAddr::from(([127, 0, 0, 1], 0));
+            let keys = Keys::new(Credentials::from_secrets(&Secret::generate().into()));
+            let (server, mut config) = keys.configs();
+            let mut transport = TransportConfig::default();
+            transport.mtu_discovery_config(None);
+            config.transport_config(Arc::new(transport));
+            let server = Endpoint::server(server, local).unwrap();
+            let client = Endpoint::client(local).unwrap();
+
+            let socket = UdpSocket::bind(local).await.unwrap();
+            let dial = client.connect_with(config, socket.local_addr().unwrap(), "node").unwrap();
+            let losses = Arc::<AtomicUsize>::default();
+            let [to, from] = [&server, &client].map(|it| it.local_addr().unwrap());
+            tokio::spawn(relay(socket, to, from, losses.clone()));
+            let (near, far) = tokio::join!(dial, async { server.accept().await.unwrap().await });
+
+            // The first byte shows that the handshake is over.
+            let mut send = near.unwrap().open_uni().await.unwrap();
+            send.write_all(&[0]).await.unwrap();
+            let mut reader = Reader::new(far.unwrap().accept_uni().await.unwrap(), BYTES_MAX);
+            reader.read_exact(&mut [0]).await.unwrap();
+
+            // Relaxed: see `relay`.
+            losses.store(lost, Relaxed);
+            send.write_all(&content()).await.unwrap();
+            test(send, reader).await;
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            timeout(Duration::from_secs(60), run).await.expect("the test ends")
+        });
+    }
+
+    #[test]
+    fn a_full_reader_finds_the_repeat_of_a_lost_packet_among_later_ones() {
+        with_stream(2, async |_send, mut reader| {
+            let mut read = vec![0; content().len()];
+            poll_fn(|cx| reader.poll_piece(cx, &mut [])).await.unwrap();
+            assert!(reader.reassembly.is_full() && reader.reassembly.first_gap().is_some());
+            let len = reader.reassembly.len();
+
+            reader.read_exact(&mut read[..1]).await.unwrap();
+            assert_eq!(reader.reassembly.len(), len - 1);
+            reader.read_exact(&mut read[1..]).await.unwrap();
+            assert_eq!(read, content());
+        });
+    }
+
+    #[test]
+    fn a_full_reader_loses_nothing_of_a_finished_stream() {
+        with_stream(0, async |mut send, mut reader| {
+            send.finish().unwrap();
+            reader.read_ahead_during(send.stopped()).await.unwrap();
+            assert!(
+                poll_fn(|cx| Poll::Ready(pin!(reader.read_ahead()).poll(cx))).await.is_pending()
+            );
+            assert_eq!(reader.read_to_end(usize::MAX).await, Ok(Some(content())));
+        });
+    }
+
+    #[test]
+    fn a_full_reader_learns_of_a_reset() {
+        with_stream(0, async |mut send, mut reader| {
+            poll_fn(|cx| reader.poll_piece(cx, &mut [])).await.unwrap();
+            assert!(reader.reassembly.is_full());
+            send.reset(7_u8.into()).unwrap();
+            assert_eq!(reader.read_ahead().await, StreamEnd::Reset(7_u8.into()));
+        });
     }
 }

@@ -34,7 +34,7 @@ use facts::Facts;
 
 pub struct Violation {
     pub promise: &'static str,
-    detail: String,
+    pub detail: String,
 }
 
 type Verdict = Result<(), Violation>;

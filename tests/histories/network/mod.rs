@@ -1,5 +1,9 @@
-//! Datagrams in memory. No socket of the system is opened. `lost_packets` has scenarios that lose chosen datagrams.
+//! Datagrams in memory. No socket of the system is opened. `lost_packets` has scenarios that lose chosen datagrams,
+//! and `line` a network with a limited rate. `entropy` replaces the random bytes of the system.
 
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod entropy;
+pub mod line;
 mod lost_packets;
 
 use std::collections::VecDeque;

@@ -192,7 +192,7 @@ impl Endpoint {
     }
 
     /// Returns the receiver's progress, if it is a stage.
-    fn stage(&self) -> Option<Arc<ProgressCell>> {
+    pub(crate) fn stage(&self) -> Option<Arc<ProgressCell>> {
         let state = self.table.lock();
         state.progress.clone().filter(|cell| cell.is_stage())
     }

@@ -116,6 +116,9 @@ pub(super) trait Reader {
     /// Notes what a call has done so far, by which a batch decides whether it looks for more.
     fn note(&mut self, _phase: CallPhase) {}
 
+    /// Notes that a `try_` call has found nothing.
+    fn note_empty_try(&self) {}
+
     /// Takes the event that was found; `Some(None)` at the end. None if it is lost.
     fn take_event(&mut self, next: Next) -> Option<Option<Event<Self::Message>>> {
         let event = match next {

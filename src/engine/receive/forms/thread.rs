@@ -108,7 +108,7 @@ impl Waiter {
                 self.shard.as_ref().filter(|it| it.is_sharded() && !it.spins())?.sweep_for_waiter();
                 reader.find_event()
             });
-            if let Some(event) = reader.take_event(next.ok_or(TryRecvError::Empty)?) {
+            if let Some(event) = reader.take_event(next.ok_or_else(|| empty(reader))?) {
                 return event.ok_or(TryRecvError::Closed);
             }
         }
@@ -139,7 +139,7 @@ impl Waiter {
             self.empty_tries = 0;
             self.shard.as_ref().inspect(|shard| shard.sweep_while_busy());
         }
-        Ok(found.ok_or(TryRecvError::Empty)?.expect_message()?)
+        Ok(found.ok_or_else(|| empty(reader))?.expect_message()?)
     }
 
     /// Counts a `try_` call that has found nothing without a pass. False if the call has to sweep.
@@ -214,6 +214,13 @@ impl Waiter {
             Err(Unfinished::Timeout) => Err(RecvTimeoutError::Timeout),
         }
     }
+}
+
+/// Ends a `try_` call that has found nothing.
+#[inline]
+fn empty(reader: &impl Reader) -> TryRecvError {
+    reader.note_empty_try();
+    TryRecvError::Empty
 }
 
 /// Lets `take` have messages after `ensure` has found one, until it has got any.

@@ -3,13 +3,21 @@
 use crate::engine::clock::Seq;
 use crate::sync::Count;
 
+/// The receiver has not run out of messages since it last began one.
+const BUSY: u64 = 0;
+/// Its last look has found nothing. That may have been a look of a merge, or of a future that was dropped.
+const HAS_LOOKED: u64 = 1;
+/// A `try_` call of the receiver itself has found nothing.
+const HAS_POLLED: u64 = 2;
+
 /// Only the receiver writes it. A reader takes it as advice, since a value may be outdated.
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
     last_begun: Count,
     begun: Count,
-    /// 1 if the receiver has found nothing since it last began a message.
-    is_idle: Count,
+    empty_looks: Count,
+    /// [`BUSY`], [`HAS_LOOKED`] or [`HAS_POLLED`].
+    state: Count,
 }
 
 impl Activity {
@@ -17,11 +25,19 @@ impl Activity {
     pub(crate) fn note_begun(&self, seq: u64) {
         self.last_begun.set(seq);
         self.begun.increment_alone();
-        self.is_idle.set(0);
+        self.state.set(BUSY);
     }
 
-    pub(crate) fn note_idle(&self) {
-        self.is_idle.set(1);
+    pub(crate) fn note_empty_look(&self) {
+        self.empty_looks.increment_alone();
+        self.state.set(HAS_LOOKED);
+    }
+
+    /// A `try_` call has returned no message.
+    pub(crate) fn note_empty_try(&self) {
+        if self.has_run_out() {
+            self.state.set(HAS_POLLED);
+        }
     }
 
     /// Returns the sequence number of the last message that the receiver has begun.
@@ -34,8 +50,18 @@ impl Activity {
         self.begun.get()
     }
 
-    /// Whether the receiver has asked for a message since it last began one, and has found none.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.is_idle.get() != 0
+    /// Returns how many looks have found nothing.
+    pub(crate) fn empty_looks(&self) -> u64 {
+        self.empty_looks.get()
+    }
+
+    /// Whether the receiver has looked for a message since it last began one, and has found none.
+    pub(crate) fn has_run_out(&self) -> bool {
+        self.state.get() != BUSY
+    }
+
+    /// Whether the receiver's last call was a `try_` call that has found nothing.
+    pub(crate) fn is_polling(&self) -> bool {
+        self.state.get() == HAS_POLLED
     }
 }

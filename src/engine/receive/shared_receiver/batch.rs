@@ -19,8 +19,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
     /// let (mut tx, rx) = mainspring::Engine::new().channel();
     /// let rx = rx.into_shared();
     /// tx.send_batch([1, 2, 3])?;
-    /// let mut rows = Vec::new();
-    /// assert_eq!(rx.recv_batch(2, |_, row| rows.push(row))?, 2);
+    /// assert_eq!(rx.recv_batch(2, |_, row| println!("{row}"))?, 2);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
@@ -68,14 +67,17 @@ impl<T: Send + 'static> SharedReceiver<T> {
     ///
     /// Returns how many. The call does not wait for a full batch.
     ///
+    /// A message can count as handled as soon as `f` returns. Only a [stage](crate::Receiver::stage) can put that off
+    /// until it has written the whole batch.
+    ///
     /// ```
     /// use std::time::Duration;
     /// let (mut tx, rx) = mainspring::Engine::new().channel();
     /// let rx = rx.into_shared();
     /// tx.send_batch([1, 2, 3])?;
-    /// let (mut rows, timeout) = (Vec::new(), Duration::from_millis(1));
-    /// assert_eq!(rx.recv_batch_timeout(100, timeout, |_, row| rows.push(row))?, 3);
-    /// assert!(rx.recv_batch_timeout(100, timeout, |_, row| rows.push(row)).unwrap_err().is_timeout());
+    /// let (write, timeout) = (|_, row| println!("{row}"), Duration::from_millis(1));
+    /// assert_eq!(rx.recv_batch_timeout(100, timeout, write)?, 3);
+    /// assert!(rx.recv_batch_timeout(100, timeout, write).unwrap_err().is_timeout());
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///

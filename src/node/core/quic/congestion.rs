@@ -1,4 +1,4 @@
-//! quinn's congestion control, with a count of the acknowledgements that have brought news.
+//! quinn's congestion control, with counts of what the peer has acknowledged.
 //!
 //! quinn's statistics count each ACK frame. A node that hears nothing any more repeats its last one with other frames,
 //! so that count grows also while the way is cut.
@@ -11,24 +11,37 @@ use quinn::Connection;
 use quinn::congestion::{Controller, ControllerFactory, ControllerMetrics, CubicConfig};
 use quinn_proto::RttEstimator;
 
+/// quinn fills each packet while the streams have a backlog. A packet of this size counts as full on any path.
+const FULL_PACKET_BYTES: u64 = 1100;
+
 /// Makes the controller of each connection.
 pub(super) struct CountingCubic;
 
 struct Counting {
     cubic: Box<dyn Controller>,
-    acknowledgements: u64,
+    acknowledged: Acknowledged,
 }
 
-/// How many ACK frames have acknowledged a packet for the first time. The count begins anew with each path.
-pub(super) fn acknowledgements(connection: &Connection) -> u64 {
-    let controller = connection.congestion_state().into_any().downcast::<Counting>();
-    controller.expect("each connection of a node has this controller").acknowledgements
+/// What the peer has acknowledged. The counts begin anew with each path.
+#[derive(Clone, Copy, Default)]
+pub(in crate::node) struct Acknowledged {
+    /// How many ACK frames have acknowledged a packet for the first time.
+    pub(super) frames: u64,
+    /// Grows while a backlog is on its way, and moves.
+    pub(in crate::node) full_packets: u64,
+}
+
+impl Acknowledged {
+    pub(in crate::node) fn of(connection: &Connection) -> Self {
+        let controller = connection.congestion_state().into_any().downcast::<Counting>();
+        controller.expect("each connection of a node has this controller").acknowledged
+    }
 }
 
 impl ControllerFactory for CountingCubic {
     fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
         let cubic = Arc::new(CubicConfig::default()).build(now, mtu);
-        Box::new(Counting { cubic, acknowledgements: 0 })
+        Box::new(Counting { cubic, acknowledged: Acknowledged::default() })
     }
 }
 
@@ -45,6 +58,7 @@ impl Controller for Counting {
         is_limited: bool,
         rtt: &RttEstimator,
     ) {
+        self.acknowledged.full_packets += u64::from(bytes >= FULL_PACKET_BYTES);
         self.cubic.on_ack(now, sent, bytes, is_limited, rtt);
     }
 
@@ -55,7 +69,7 @@ impl Controller for Counting {
         is_limited: bool,
         largest: Option<u64>,
     ) {
-        self.acknowledgements += 1;
+        self.acknowledged.frames += 1;
         self.cubic.on_end_acks(now, in_flight, is_limited, largest);
     }
 
@@ -76,7 +90,7 @@ impl Controller for Counting {
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {
-        Box::new(Self { cubic: self.cubic.clone_box(), acknowledgements: self.acknowledgements })
+        Box::new(Self { cubic: self.cubic.clone_box(), acknowledged: self.acknowledged })
     }
 
     fn initial_window(&self) -> u64 {

@@ -7,6 +7,7 @@ mod settings;
 mod silence;
 
 pub(in crate::node) use configs::{Config, Configs};
+pub(in crate::node) use congestion::Acknowledged;
 pub use settings::quic_settings;
 pub(in crate::node) use settings::{Limits, endpoint_config};
 pub(in crate::node) use silence::{Counts, Silence};

@@ -10,8 +10,8 @@ use super::congestion::CountingCubic;
 /// The window of a stream is how many bytes of a subscription may be on their way. A stuck subscriber holds as many in
 /// the memory of its node. So the default of `unhandled_max` has this small window, and each further byte widens it.
 const WINDOW_MIN: usize = 256 << 10;
-/// How many bytes all streams of a connection may have on their way, unless one stream may have more than half of it.
-const SEND_WINDOW_MIN: usize = 10 << 20;
+/// How many bytes of a stream a node takes from behind a lost packet, unless two windows are more.
+const READ_AHEAD_MIN: usize = 10 << 20;
 /// How many bytes of the membership's datagrams may be unread.
 const UNREAD_DATAGRAMS_MAX: usize = 256 << 10;
 /// How many streams another node may have here beside its subscriptions: questions, and subscriptions that are refused.
@@ -56,9 +56,9 @@ impl Limits {
         (needed + needed.div_ceil(7)).into()
     }
 
-    /// How many bytes a node sends at most, counted from the first one that has not arrived.
-    pub(in crate::node) fn send_window(self) -> usize {
-        SEND_WINDOW_MIN.max((self.window().into_inner() as usize).saturating_mul(2))
+    /// How many bytes of a stream a node buffers, counted from the first one that has not arrived.
+    pub(in crate::node) fn read_ahead(self) -> usize {
+        READ_AHEAD_MIN.max((self.window().into_inner() as usize).saturating_mul(2))
     }
 
     fn window(self) -> VarInt {
@@ -103,7 +103,9 @@ pub(super) fn transport_config(
         .max_concurrent_bidi_streams(limits.streams(0))
         .max_concurrent_uni_streams(OTHER_STREAMS.into())
         .stream_receive_window(limits.window())
-        .send_window(limits.send_window() as u64)
+        // quinn sends the buffered streams in turn, but gives a full send window to whichever writer it wakes first.
+        // So only the window of each stream limits what is buffered.
+        .send_window(u64::MAX)
         // Stuck subscriptions must not use up the window of the connection, which the others need. So only that of
         // each stream limits what arrives.
         .receive_window(VarInt::MAX)

@@ -7,7 +7,7 @@
 
 use quinn::Connection;
 
-use super::congestion::acknowledgements;
+use super::congestion::Acknowledged;
 
 /// What a connection has carried by now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl Counts {
             // A probe for larger datagrams has a ping, too, and may well be lost.
             sent: (stats.frame_tx.stream + stats.frame_tx.datagram + stats.frame_tx.ping)
                 .saturating_sub(stats.path.sent_plpmtud_probes),
-            acknowledgements: acknowledgements(connection),
+            acknowledgements: Acknowledged::of(connection).frames,
         }
     }
 }

@@ -122,11 +122,25 @@ impl WorkerHandle {
     /// Whether the worker drains, holds no job, and is not needed for the rest.
     pub(in crate::node::topic) fn is_through(&self) -> bool {
         let state = &mut *self.pool.state.lock();
-        let worker = state.schedule.worker(self.id);
-        let is_idle = worker.is_none_or(|it| it.duty == Duty::Draining && it.held == 0);
-        let schedule = &state.schedule;
-        let expects_more = state.feeders > 0 && schedule.drain_limit.is_none();
-        is_idle && (schedule.count_active() > 0 || !expects_more && !schedule.has_jobs_to_drain())
+        match state.schedule.worker(self.id).map(|worker| (worker.duty, worker.held)) {
+            Some((Duty::Finishing, 0)) => true,
+            Some((Duty::Draining, 0)) | None => !state.needs_draining_workers(),
+            Some(_) => false,
+        }
+    }
+
+    /// Gives a draining worker no further job, unless it is needed for the rest. Returns whether that holds now.
+    pub(in crate::node::topic) fn try_complete(&self) -> bool {
+        self.pool.change(|state| {
+            let worker = state.schedule.worker(self.id);
+            let has_all =
+                worker.is_some_and(|it| it.duty == Duty::Draining && it.assigned.is_empty());
+            let is_complete = has_all && !state.needs_draining_workers();
+            if is_complete {
+                state.schedule.set_duty(|id| id == self.id, Duty::Finishing);
+            }
+            is_complete
+        })
     }
 
     /// Removes the worker, which was on this node. It has ended, and has returned its jobs.

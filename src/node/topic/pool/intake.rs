@@ -22,17 +22,22 @@ impl Pool {
 
     /// Whether the limit in bytes allows a job whose key is not known yet.
     fn has_bytes_for_any(&self, state: &State) -> bool {
-        // Short jobs give their bytes back soon. A job with a key may be for the stuck worker.
+        // Short jobs give their bytes back soon. A job with a key may be for the stuck worker, so only one at a time
+        // exceeds the limit.
         let schedule = &state.schedule;
-        let may_exceed = || self.limits.waits && schedule.has_slow_worker() && !schedule.has_keys();
+        let may_exceed =
+            || self.limits.waits && schedule.has_slow_worker() && state.keyed_excess.is_none();
         self.has_bytes(state, |max| may_exceed() && schedule.is_within_share(None, max))
     }
 
     fn has_bytes(&self, state: &State, is_within_share: impl FnOnce(usize) -> bool) -> bool {
         let Some(max) = self.limits.bytes else { return true };
         let repeat_bytes = state.schedule.repeat_bytes();
-        // Neither the limit nor a share counts the repeats that wait, so these need a bound of their own.
-        let is_bounded = repeat_bytes == 0 || state.open_bytes / 2 < max;
+        // Neither the limit nor a share counts the repeats that wait, so these need a bound of their own. Stuck
+        // workers can hold twice the limit by themselves, and then a few repeats must not stop a free worker.
+        let is_bounded = repeat_bytes == 0
+            || state.open_bytes / 2 < max
+            || repeat_bytes <= max && state.schedule.has_worker_without_jobs();
         is_bounded && (state.open_bytes - repeat_bytes < max || is_within_share(max))
     }
 
@@ -89,6 +94,11 @@ impl Pool {
                 state.add(job);
             }
             state.lane_ages.date(jobs);
+            if jobs.first().is_some_and(|job| job.tag.key.is_some())
+                && !self.has_bytes(state, |_| false)
+            {
+                state.keyed_excess = Some(state.schedule.added());
+            }
             jobs.iter().for_each(|job| state.count_open(job));
             state.schedule.add_all(jobs);
             state.schedule.assign();

@@ -86,13 +86,23 @@ pub(in crate::node::topic) struct Job {
     seq: Seq,
     /// How many workers may have begun the job before, or have refused it.
     pub(in crate::node::topic) repeats: u32,
-    /// The workers that have failed at the job. They get it again only if the pool has no other.
-    pub(in crate::node::topic) avoids: Box<[u64]>,
+    /// The workers that have failed at the job, each with its last failure.
+    failures: Box<[(u64, Retry)]>,
     /// Of a request: waits for the answer.
     pub(in crate::node::topic) asker: Option<Asker>,
     /// When the job was first seen, by [`Pool::age_ms`](super::Pool::age_ms).
     pub(in crate::node::topic) added_at_ms: u32,
     pub(in crate::node::topic) tag: Tag,
+}
+
+/// The time of a worker's link, as a count of its ticks.
+pub(in crate::node::topic) type Tick = u64;
+
+/// Whether a worker that has failed at a job may get it again.
+pub(in crate::node::topic) enum Retry {
+    From(Tick),
+    /// The worker would refuse the job again, for this reason.
+    Never(Undeliverable),
 }
 
 /// What the schedule knows a job by.
@@ -105,6 +115,8 @@ pub(in crate::node::topic) struct Tag {
     /// The size of the message, if the pool has a limit in bytes. No job counts for more than that limit.
     pub(super) bytes: u32,
     pub(super) is_repeated: bool,
+    /// The job is repeated, and will not be repeated again.
+    pub(in crate::node::topic) is_last_try: bool,
     /// How often the job was [moved](super::Recall::Move) since it was added or repeated.
     pub(in crate::node::topic) moves: u8,
 }
@@ -116,9 +128,17 @@ impl Job {
         seq: Option<Seq>,
         key: Option<u64>,
     ) -> Self {
-        let tag = Tag { order: 0, key, bytes: 0, is_repeated: false, moves: 0 };
+        let tag = Tag { order: 0, key, bytes: 0, is_repeated: false, is_last_try: false, moves: 0 };
         let seq = seq.unwrap_or_default();
-        Self { message, seq, repeats: 0, avoids: Box::default(), asker: None, added_at_ms: 0, tag }
+        Self {
+            message,
+            seq,
+            repeats: 0,
+            failures: Box::default(),
+            asker: None,
+            added_at_ms: 0,
+            tag,
+        }
     }
 
     /// Returns the message's sequence number, if it has one.
@@ -128,6 +148,17 @@ impl Job {
 
     pub(in crate::node::topic) fn label(&self) -> Label {
         Label { seq: self.seq, repeats: self.repeats }
+    }
+
+    pub(in crate::node::topic) fn note_failure(&mut self, worker: u64, retry: Retry) {
+        let others = std::mem::take(&mut self.failures).into_iter().filter(|it| it.0 != worker);
+        self.failures = others.chain([(worker, retry)]).collect();
+    }
+
+    /// None if the worker has not failed at the job.
+    #[inline]
+    pub(in crate::node::topic) fn retry_at(&self, worker: u64) -> Option<&Retry> {
+        self.failures.iter().find(|it| it.0 == worker).map(|it| &it.1)
     }
 }
 

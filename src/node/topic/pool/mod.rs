@@ -20,7 +20,7 @@ mod worker;
 
 pub(super) use handle::WorkerHandle;
 pub use job::AskError;
-pub(super) use job::{AnyFormat, AnyMessage, Asker, Job, Responded, Response, Tag};
+pub(super) use job::{AnyFormat, AnyMessage, Asker, Job, Responded, Response, Retry, Tag, Tick};
 pub(super) use schedule::{Recall, Wait};
 pub(super) use worker::{Health, Occupation, Profile, Waiting};
 
@@ -89,6 +89,8 @@ struct State {
     /// How many jobs are neither finished nor reported, and their bytes if there is a limit for them.
     open: u64,
     open_bytes: usize,
+    /// The order of an unfinished job with a key that was admitted beyond the limit in bytes.
+    keyed_excess: Option<u64>,
     flushes: Vec<Flush>,
     /// The last worker that has left, and why.
     last_end: Option<(NodeId, Ended)>,
@@ -372,6 +374,7 @@ impl State {
     fn settle(&mut self, tags: &[Tag]) {
         self.open -= tags.len() as u64;
         self.open_bytes -= tags.iter().map(|tag| tag.bytes as usize).sum::<usize>();
+        self.keyed_excess.take_if(|order| tags.iter().any(|tag| tag.order == *order));
         // The drop of a flush ends its wait.
         self.flushes.retain_mut(|flush| {
             flush.open -= tags.iter().filter(|tag| tag.order < flush.before).count() as u64;
@@ -395,6 +398,12 @@ impl State {
     /// Whether the pool has no job, and will never have one.
     fn is_finished(&self) -> bool {
         self.is_closed && self.feeders == 0 && self.open == 0
+    }
+
+    /// Whether the draining workers may have to take further jobs.
+    fn needs_draining_workers(&self) -> bool {
+        let expects_more = self.feeders > 0 && self.schedule.drain_limit.is_none();
+        self.schedule.count_active() == 0 && (expects_more || self.schedule.has_jobs_to_drain())
     }
 
     fn takes_workers(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::{HashSet, VecDeque};
 use std::task::Waker;
 
-use super::job::{Job, Tag};
+use super::job::{Job, Tag, Tick};
 use crate::engine::key_hash::mix;
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
@@ -25,6 +25,8 @@ pub(super) enum Duty {
     Active,
     /// The worker gets further jobs only if no worker is active.
     Draining,
+    /// The worker has been told that no further job comes.
+    Finishing,
     /// The worker has to end at once.
     Ended(Ended),
 }
@@ -34,6 +36,10 @@ pub(super) enum Duty {
 pub(in crate::node::topic) struct Health {
     /// Its jobs were recalled. It gets none until it asks for the next one.
     pub(in crate::node::topic) is_paused: bool,
+    /// The jobs that it has not begun have reached `unhandled_max`. It gets none until it begins one.
+    pub(in crate::node::topic) is_full: bool,
+    /// It may get the jobs again whose [delays](super::Retry) have ended by this time.
+    pub(in crate::node::topic) retries_due: Tick,
     /// How many jobs it runs beyond their time limit. They use up its credit.
     pub(in crate::node::topic) overdue: usize,
     /// It has an overdue job, or has left jobs waiting and begun none for a whole time limit. Its keys move meanwhile.
@@ -54,10 +60,16 @@ pub(in crate::node::topic) struct Health {
     pub(in crate::node::topic) others_waiting: usize,
 }
 
+impl Health {
+    pub(super) fn takes_jobs(&self) -> bool {
+        !self.is_paused && !self.is_full
+    }
+}
+
 /// What a worker did at its last answer. In the order of preference for a job that was moved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::node::topic) enum Occupation {
-    /// It has asked for a job, and has none.
+    /// It waits for a job, or polls for one.
     Idle,
     /// It has begun a job since the answer before.
     Moving,
@@ -135,7 +147,7 @@ impl Worker {
 
     /// Returns how many further jobs it may hold.
     pub(super) fn credit(&self) -> usize {
-        if self.health.is_paused { 0 } else { self.profile.prefetch.saturating_sub(self.load()) }
+        if self.health.takes_jobs() { self.profile.prefetch.saturating_sub(self.load()) } else { 0 }
     }
 
     /// A worker holds one repeated job at a time.

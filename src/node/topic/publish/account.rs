@@ -45,6 +45,8 @@ pub(in crate::node::topic) struct Account<T: Message> {
     wanted: Option<Seq>,
     /// The clock that it was told last.
     told: Seq,
+    /// The subscriber waits to hear that no further message comes.
+    is_closing: bool,
     /// What the drop reports as the reason.
     reason: Ended,
 }
@@ -57,6 +59,8 @@ struct Open<T: Message> {
     remote: Arc<Remote>,
     format: Arc<Format<T>>,
     message_max: usize,
+    /// The limit of the [backlog](Self::backlog).
+    backlog_max: usize,
     outgoing: Outgoing,
     /// Empty if the messages are the bytes in `outgoing`.
     copies: Copies<T>,
@@ -84,6 +88,7 @@ impl<T: Message> Account<T> {
         let pace = topic.pace();
         let open = Open {
             _reporter: topic.messages.reporter(),
+            backlog_max: topic.core.limits.unhandled_bytes,
             topic,
             remote,
             format: agreed.format.downcast().expect("a topic has one type of messages"),
@@ -101,6 +106,7 @@ impl<T: Message> Account<T> {
             flushes: Vec::new(),
             wanted: None,
             told: Seq::ZERO,
+            is_closing: false,
             reason: Ended::Down,
         }
     }
@@ -180,9 +186,36 @@ impl<T: Message> Account<T> {
         }
         let has_caught_up =
             !open.is_full() && (self.pace.missed() == 0 || open.outgoing.is_settled());
-        if has_caught_up && let Some(Missed { count, last }) = self.pace.recover() {
-            self.last_note = Some(open.push_note(last, &Undeliverable::Skipped.to_wire_for(count)));
-            open.outgoing.flush();
+        if has_caught_up {
+            self.tell_gap();
+        }
+    }
+
+    fn tell_gap(&mut self) {
+        if let Some(Missed { count, last }) = self.pace.recover() {
+            let cause = Undeliverable::Skipped.to_wire_for(count);
+            self.last_note = Some(self.open.push_note(last, &cause));
+            self.open.outgoing.flush();
+        }
+    }
+
+    /// The subscriber may handle nothing until it has read the rest. The lanes of the senders bound that rest.
+    fn begin_closing(&mut self) {
+        self.is_closing = true;
+        if self.pace.waits() {
+            self.open.backlog_max = usize::MAX;
+        }
+    }
+
+    /// Tells a subscriber that closes when it has been sent everything.
+    fn complete(&mut self) {
+        if self.is_closing
+            && !self.open.remote.is_member()
+            && self.input.as_ref().is_none_or(Input::is_empty)
+        {
+            self.is_closing = false;
+            self.tell_gap();
+            self.open.outgoing.push_complete();
         }
     }
 
@@ -249,8 +282,10 @@ impl<T: Message> Source for Account<T> {
         let requests = self.open.outgoing.read_requests(data)?;
         for request in &requests {
             self.open.handle_request(request)?;
-            if let Request::Wanted(seq) = *request {
-                self.wanted = (seq > Seq::ZERO).then_some(seq);
+            match *request {
+                Request::Wanted(seq) => self.wanted = (seq > Seq::ZERO).then_some(seq),
+                Request::Close => self.begin_closing(),
+                _ => {}
             }
         }
         Ok(requests)
@@ -262,6 +297,7 @@ impl<T: Message> Source for Account<T> {
 
     fn update(&mut self) {
         self.forgive();
+        self.complete();
         let Open { remote, outgoing, settled, settled_ahead, .. } = &self.open;
         remote.count(outgoing.sent(), settled + settled_ahead.len() as u64);
         let is_taken = |it: &Flush| {
@@ -314,7 +350,7 @@ impl<T: Message> Drop for Account<T> {
 impl<T: Message> Open<T> {
     /// Whether the bytes or the copies have reached their limit.
     fn is_full(&self) -> bool {
-        self.backlog() >= self.topic.core.limits.unhandled_bytes
+        self.backlog() >= self.backlog_max
     }
 
     fn backlog(&self) -> usize {

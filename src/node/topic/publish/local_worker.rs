@@ -12,7 +12,7 @@ use crate::node::reason::Ended;
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::{AnyMessage, Job};
 use crate::node::topic::state::TopicState;
-use crate::node::topic::subscription::{Handover, Outcomes, Sink, Subscription};
+use crate::node::topic::subscription::{Handover, Outcomes, Sink, Subscription, Supplier};
 
 pub(in crate::node::topic) struct LocalWorker {
     node: NodeId,
@@ -26,6 +26,8 @@ pub(in crate::node::topic) struct LocalWorker {
     query: Option<u64>,
     /// An ask may have been abandoned since the server was last told.
     has_changed: bool,
+    /// None when no further job comes.
+    supplier: Option<Supplier>,
 }
 
 impl LocalWorker {
@@ -41,6 +43,7 @@ impl LocalWorker {
         };
         Self {
             node: topic.core.id.clone(),
+            supplier: Some(subscription.add_supplier()),
             subscription,
             in_flight,
             handover: Handover::new(sink, outcomes, true),
@@ -55,7 +58,7 @@ impl LocalWorker {
         let mut jobs = VecDeque::new();
         let reason = loop {
             let is_busy = self.is_busy();
-            let Self { node, subscription, in_flight, handover, unsent, .. } = &mut self;
+            let Self { node, subscription, in_flight, handover, unsent, supplier, .. } = &mut self;
             let is_open = handover.is_open();
             let outcome = handover.outcomes.news(&subscription.progress, 1);
             let news = tokio::select! {
@@ -65,6 +68,10 @@ impl LocalWorker {
                 }
                 news = in_flight.news(!is_busy, &mut jobs) => news,
                 () = outcome, if is_open => Ok(News::Jobs),
+                Some(()) = async { supplier.as_mut()?.changed().await.ok() } => {
+                    in_flight.handle_request(&Request::Close);
+                    Ok(News::Jobs)
+                }
             };
             self.give(&mut jobs);
             match news {
@@ -94,13 +101,13 @@ impl LocalWorker {
         self.in_flight.hold(jobs, |_, job| {
             let panicked = || Undeliverable::NotEncodable("its `clone` has panicked".to_owned());
             self.unsent.push_back((job.label(), job.message.try_clone().ok_or_else(panicked)?));
-            Ok(())
+            Ok(0)
         });
     }
 
     /// Recalls jobs if that is due, and tells a server what is abandoned. As on a link, both follow the jobs before.
     fn tell_worker(&mut self, news: News) {
-        match self.in_flight.review(news) {
+        match self.in_flight.review(news, false) {
             Some(Question::Recall(jobs)) => self.recall = Some(jobs),
             Some(Question::Query(jobs)) => self.query = Some(jobs),
             None => {}
@@ -141,5 +148,8 @@ impl LocalWorker {
             in_flight.handle_request(&Request::Status(status));
         }
         in_flight.update();
+        if in_flight.take_completion() {
+            self.supplier = None;
+        }
     }
 }

@@ -13,7 +13,7 @@
 //! |---|---|
 //! | `copies`, `account` | the account of a plain subscriber, which owns its messages |
 //! | `feeder` | how jobs get into a pool |
-//! | `held`, `watch`, `in_flight` | the jobs of one worker; what is known of it; both, and its place in the pool |
+//! | `in_flight` | the jobs of one worker, and its place in the pool |
 //! | `worker_link`, `local_worker` | the account of a worker on another node; the task for one on this node |
 //! | `forward` | the task for a plain subscriber on this node that needs one |
 //! | `typed` | makes accounts and jobs for the parts that know no type of messages |
@@ -22,11 +22,9 @@ mod account;
 mod copies;
 mod feeder;
 mod forward;
-mod held;
 mod in_flight;
 mod local_worker;
 mod typed;
-mod watch;
 mod worker_link;
 
 pub(super) use feeder::require_pool;
@@ -35,6 +33,7 @@ pub(super) use in_flight::InFlight;
 pub(super) use local_worker::LocalWorker;
 pub(super) use worker_link::{Responses, WorkerLink};
 
+use std::future::poll_fn;
 use std::ops::ControlFlow;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -49,6 +48,7 @@ use super::state::{Halt, Source, TopicState};
 use crate::node::core::{BoxFuture, GOODBYE};
 use crate::node::link::Request;
 use crate::node::peers::Place;
+use crate::node::readiness::{Readiness, when_woken};
 use crate::node::reason::Ended;
 use crate::node::wire::{Question, Reader, StreamEnd, ask_for_subscription, skip_to_end};
 
@@ -72,6 +72,7 @@ pub(super) struct Publishing {
     /// What the subscriber is told on each new stream.
     answer: Bytes,
     commands: Commands,
+    has_command: Readiness,
     /// The link ends for this reason when the subscriber has handled everything.
     stopping: Option<Ended>,
     /// The reason if the subscriber ends its half of the stream.
@@ -110,12 +111,23 @@ impl Publishing {
     ) -> Self {
         let Beginning { remote, commands, place, answer } = beginning;
         let subscribers_reason = Ended::Dropped;
-        Self { topic, remote, account, answer, commands, stopping: None, subscribers_reason, place }
+        Self {
+            topic,
+            remote,
+            account,
+            answer,
+            commands,
+            has_command: Readiness::new(),
+            stopping: None,
+            subscribers_reason,
+            place,
+        }
     }
 
     pub(super) async fn run(mut self) {
         let peer = self.remote.peer.clone();
-        let mut over = pin!(peer.over());
+        let over = pin!(peer.over());
+        let mut over = pin!(when_woken(over));
         let (mut streams, mut requests) = (Streams::default(), vec![0; self.account.read_bytes()]);
         let reason = loop {
             let flow = match self.next_step(&mut streams, &mut requests, over.as_mut()).await {
@@ -134,10 +146,7 @@ impl Publishing {
                 }
                 Step::Read(Some(0)) => ControlFlow::Break(self.subscribers_reason),
                 Step::Read(Some(len)) => self.hear(&requests[..len]),
-                Step::Written(true) => {
-                    self.account.note_written();
-                    ControlFlow::Continue(())
-                }
+                Step::Written(true) => ControlFlow::Continue(()),
                 Step::Written(false) => {
                     // The subscriber may still say how far it has come.
                     (streams.send, streams.writing) = (None, [Bytes::new()]);
@@ -169,11 +178,12 @@ impl Publishing {
         }
         let (can_take, is_writing) = (self.account.can_take(), !writing[0].is_empty());
         let watch_absence = || Box::pin(gone(self.topic.name.clone(), self.remote.clone())) as _;
+        let command = poll_fn(|cx| self.has_command.poll(cx, |cx| self.commands.poll_recv(cx)));
         tokio::select! {
             biased;
             // Only the steps below make more to write, so this one cannot starve them.
             written = write_some(send.as_mut(), writing), if is_writing => Step::Written(written),
-            command = self.commands.recv() => Step::Command(command),
+            command = command => Step::Command(command),
             read = read_some(recv.as_mut(), requests), if recv.is_some() => Step::Read(read),
             // After the last acknowledgements of a node that has gone.
             reason = over => Step::Over(reason),

@@ -11,6 +11,7 @@ use smallbox::smallbox;
 use super::in_flight::{InFlight, News, Question};
 use crate::Seq;
 use crate::node::codec::Agreed;
+use crate::node::core::quic::Acknowledged;
 use crate::node::link::{Malformed, Outgoing, Request};
 use crate::node::reason::Ended;
 use crate::node::topic::loss::Undeliverable;
@@ -34,6 +35,8 @@ pub(in crate::node::topic) struct WorkerLink {
     joined_at: Seq,
     /// The jobs that were taken from the pool just now.
     jobs: VecDeque<Job>,
+    /// The count of the connection at the last tick.
+    full_packets: u64,
     /// Of a server.
     responses: Option<Responses>,
     /// What the drop reports as the reason.
@@ -89,6 +92,7 @@ impl WorkerLink {
             outgoing: Outgoing::new(joined_at),
             joined_at,
             jobs: VecDeque::new(),
+            full_packets: 0,
             responses,
             reason: Ended::Down,
         }
@@ -98,11 +102,13 @@ impl WorkerLink {
     fn push_jobs(&mut self) {
         let Self { in_flight, agreed, outgoing, joined_at, jobs, .. } = self;
         in_flight.hold(jobs, |index, job| {
+            let before = outgoing.buffered_bytes();
             let pushed = outgoing.push(Seq::new(joined_at.get() + index + 1), |out| {
                 job.label().put(out);
                 job.message.encode(agreed, out)
             });
-            pushed.map_err(|error| Undeliverable::not_encoded(*error))
+            pushed.map_err(|error| Undeliverable::not_encoded(*error))?;
+            Ok(outgoing.buffered_bytes() - before)
         });
         outgoing.flush();
     }
@@ -120,7 +126,7 @@ impl WorkerLink {
                     outgoing.push_confirmed(index);
                 }
             }
-            (Request::Ready(_) | Request::Status(_), _) | (_, None) => {
+            (Request::Ready(_) | Request::Status(_) | Request::Close, _) | (_, None) => {
                 in_flight.handle_request(request);
             }
             (_, Some(_)) => {}
@@ -136,8 +142,6 @@ impl WorkerLink {
     }
 
     async fn take_news(&mut self) -> Result<(), Halt> {
-        // Only the prefetch limits the link. With a limit in bytes, one large job would stop the other threads of its
-        // worker.
         let can_take = !self.outgoing.has_unwritten();
         let news = self.in_flight.news(can_take, &mut self.jobs).await.map_err(Halt::End)?;
 
@@ -147,8 +151,20 @@ impl WorkerLink {
                 self.outgoing.push_abandoned(index);
             }
         }
-        self.in_flight.review(news).into_iter().for_each(|it| ask(&mut self.outgoing, it));
+        let has_moved = news == News::Tick && self.has_backlog_moved();
+        self.in_flight
+            .review(news, has_moved)
+            .into_iter()
+            .for_each(|it| ask(&mut self.outgoing, it));
         Ok(())
+    }
+
+    /// Whether the connection has delivered a part of a backlog since the last call. The streams share the line, so a
+    /// job can also wait for the bytes of other topics.
+    fn has_backlog_moved(&mut self) -> bool {
+        let Some(connection) = self.remote.peer.connection() else { return false };
+        let full_packets = Acknowledged::of(&connection).full_packets;
+        full_packets > std::mem::replace(&mut self.full_packets, full_packets)
     }
 }
 
@@ -176,13 +192,6 @@ impl Source for WorkerLink {
         self.outgoing.next_write()
     }
 
-    fn note_written(&mut self) {
-        // A stream that is cut still takes the jobs behind a question, up to its window. That proves nothing.
-        if self.outgoing.has_unwritten() {
-            self.in_flight.note_transfer();
-        }
-    }
-
     fn resume(&mut self, received: u64) -> Result<(), Malformed> {
         self.outgoing.resume(received)?;
         self.in_flight.open_questions().for_each(|it| ask(&mut self.outgoing, it));
@@ -201,6 +210,9 @@ impl Source for WorkerLink {
 
     fn update(&mut self) {
         self.in_flight.update();
+        if self.in_flight.take_completion() {
+            self.outgoing.push_complete();
+        }
         self.remote
             .count(self.in_flight.given(), self.in_flight.given() - self.in_flight.unfinished());
     }
@@ -217,7 +229,7 @@ impl Source for WorkerLink {
 impl Drop for WorkerLink {
     fn drop(&mut self) {
         self.remote.stop_listening();
-        self.in_flight.hold(&mut self.jobs, |_, _| Ok(()));
+        self.in_flight.hold(&mut self.jobs, |_, _| Ok(0));
         let end = LinkEnd { reason: self.reason, messages: Some(self.in_flight.unfinished()) };
         let undelivered = self.in_flight.end(self.reason);
         self.topic.forget(&self.remote, end, undelivered);

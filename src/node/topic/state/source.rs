@@ -34,9 +34,6 @@ pub(in crate::node::topic) trait Source: Send + 'static {
     /// Returns what the stream has to take next.
     fn next_write(&mut self) -> Option<Bytes>;
 
-    /// The stream has taken some bytes.
-    fn note_written(&mut self) {}
-
     /// Another stream takes over, for a subscriber that has received so many messages.
     fn resume(&mut self, received: u64) -> Result<(), Malformed>;
 

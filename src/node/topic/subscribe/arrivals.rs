@@ -141,14 +141,12 @@ impl Arrivals {
         self.has_input = true;
     }
 
-    /// Frees the memory that only a busy link needs.
-    pub(super) fn shrink(&mut self) {
+    /// Frees the memory that only a busy link needs. Returns false if the lane is in use, and needs another call.
+    pub(super) fn shrink(&mut self) -> bool {
         self.incoming.shrink();
         self.packer = Packer::default();
         self.handover.outcomes.shrink();
-        if !self.to.subscription.is_worker() {
-            self.handover.renew_lane();
-        }
+        self.to.subscription.is_worker() || self.handover.renew_lane()
     }
 
     /// Hands the next run or gap to the subscriber. Waits while its lane is full, which blocks the publisher.
@@ -216,6 +214,7 @@ impl Arrivals {
             }
             Some(Note::Query(number)) => self.query = Some(number),
             Some(Note::Limit(bytes)) => self.backlog_max = bytes.min(BACKLOG_MAX) as usize,
+            Some(Note::Complete) => *self.from.supplier.lock() = None,
             Some(Note::Other) => {}
             None => _ = self.incoming.next_record()?,
         }

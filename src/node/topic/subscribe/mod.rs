@@ -17,6 +17,7 @@ mod stream;
 pub(super) use destination::Destination;
 
 use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +32,7 @@ use crate::node::core::GOODBYE;
 use crate::node::event::Event;
 use crate::node::identity::random;
 use crate::node::peers::Peer;
+use crate::node::readiness::when_woken;
 use crate::node::reason::{Ended, Refusal};
 use crate::node::wire::{
     FrameError, LinkEnd, PublisherTerms, SUBSCRIBE, Subscribe, Subscribed, read_extended,
@@ -112,11 +114,13 @@ impl Subscribing<'_> {
         let peer = &from.peer;
         let mut is_refused = false;
         loop {
-            let outcome = tokio::select! {
-                biased;
-                outcome = self.follow_stream() => outcome,
-                reason = peer.over() => Outcome::Over(reason),
-                () = from.cut.notified() => Outcome::Cut,
+            let outcome = {
+                let lost = pin!(lost(&from));
+                tokio::select! {
+                    biased;
+                    outcome = self.follow_stream() => outcome,
+                    outcome = when_woken(lost) => outcome,
+                }
             };
             let mut pause = PAUSE;
             match outcome {
@@ -404,6 +408,15 @@ impl Drop for Subscribing<'_> {
             self.to.address.assign_sent();
         }
         self.from.origin.frontier.set_standing(Standing::Over);
+    }
+}
+
+/// Waits until the peer has gone, or the way to it stays cut.
+async fn lost(from: &Followed) -> Outcome {
+    tokio::select! {
+        biased;
+        reason = from.peer.over() => Outcome::Over(reason),
+        () = from.cut.notified() => Outcome::Cut,
     }
 }
 

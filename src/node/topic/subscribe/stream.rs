@@ -1,15 +1,19 @@
 //! One stream of a link, at the subscriber's node: reads messages, and answers what the subscriber has handled.
 
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use quinn::SendStream;
 use tokio::sync::watch;
+use tokio::time::{Sleep, sleep};
 
 use super::arrivals::{Arrivals, Failure};
 use crate::Seq;
 use crate::node::link::{Incoming, Unreadable};
 use crate::node::peers::Peer;
+use crate::node::readiness::{Readiness, when_woken};
 use crate::node::reason::Ended;
 use crate::node::time::now;
 use crate::node::topic::subscription::{Followed, Phase};
@@ -18,6 +22,7 @@ use crate::node::wire::{LinkEnd, Reader, skip_to_end};
 /// How often the task looks how far the subscriber has come, while it goes on.
 const LOOK: Duration = Duration::from_millis(5);
 /// A link frees its buffers so long after any event. A busy one allocates them again, which costs little at this rate.
+/// The lane stays until it has been unused for so long.
 const SHRINK: Duration = Duration::from_millis(250);
 
 pub(super) struct Stream {
@@ -50,6 +55,65 @@ pub(super) fn announce(phase: Phase, peer: &Peer) -> Vec<u8> {
     }
 }
 
+/// Returns the request of a subscriber that waits for the end of its messages, if it does.
+fn ask_to_complete(from: &Followed) -> Vec<u8> {
+    let is_closing = from.supplier.lock().as_ref().is_some_and(|it| *it.borrow());
+    if is_closing && from.peer.abilities.has_closes() { Incoming::close() } else { Vec::new() }
+}
+
+/// What the subscriber's program has changed.
+enum Change {
+    Phase(Phase),
+    /// It waits for the publisher's clock to reach this number, or for none.
+    Wanted(Seq),
+}
+
+async fn next_change(
+    phase: &mut watch::Receiver<Phase>,
+    wanted: &mut watch::Receiver<Seq>,
+) -> Change {
+    // The task itself keeps both senders.
+    tokio::select! {
+        biased;
+        Ok(()) = phase.changed() => Change::Phase(*phase.borrow_and_update()),
+        Ok(()) = wanted.changed() => Change::Wanted(*wanted.borrow_and_update()),
+    }
+}
+
+struct Timers<'a> {
+    look: Timer<'a>,
+    shrink: Timer<'a>,
+}
+
+/// A timer that is ready once for each start.
+struct Timer<'a> {
+    sleep: Pin<&'a mut Sleep>,
+    is_running: bool,
+    readiness: Readiness,
+}
+
+impl<'a> Timer<'a> {
+    fn new(sleep: Pin<&'a mut Sleep>) -> Self {
+        Self { sleep, is_running: false, readiness: Readiness::new() }
+    }
+
+    /// Starts the timer, unless it runs.
+    fn start(&mut self, time: Duration) {
+        if !std::mem::replace(&mut self.is_running, true) {
+            self.sleep.as_mut().reset((now() + time).into());
+        }
+    }
+
+    fn poll(&mut self, cx: &Context<'_>) -> Poll<()> {
+        if !self.is_running {
+            return Poll::Pending;
+        }
+        ready!(self.readiness.poll(cx, |cx| self.sleep.as_mut().poll(cx)));
+        self.is_running = false;
+        Poll::Ready(())
+    }
+}
+
 impl Stream {
     /// Receives messages until the stream or the link ends.
     pub(super) async fn receive(
@@ -64,38 +128,64 @@ impl Stream {
         phase.mark_changed();
         let mut is_wanted = false;
 
+        let (look, shrink) = (pin!(sleep(LOOK)), pin!(sleep(SHRINK)));
+        let mut timers = Timers { look: Timer::new(look), shrink: Timer::new(shrink) };
+        let mut requests = Vec::new();
+        loop {
+            let change = {
+                let change = pin!(next_change(phase, &mut wanted));
+                self.exchange(link, &mut timers, requests, is_wanted, when_woken(change)).await
+            };
+            requests = match change {
+                Ok(Change::Phase(phase @ Phase::Ended(_))) => {
+                    return self.finish(link, &announce(phase, &from.peer)).await.into();
+                }
+                Ok(Change::Phase(phase)) => {
+                    [announce(phase, &from.peer), ask_to_complete(from)].concat()
+                }
+                Ok(Change::Wanted(seq)) => {
+                    let was_wanted = std::mem::replace(&mut is_wanted, seq > Seq::ZERO);
+                    // The publisher is also told that the last wait has ended.
+                    if was_wanted || is_wanted { Incoming::want(seq) } else { Vec::new() }
+                }
+                Err(Stop::Failed(failure)) => return self.fail(link, from, failure).await,
+                Err(stop) => return stop,
+            };
+        }
+    }
+
+    /// Sends the `requests`. Then delivers messages, and tells the publisher what is handled, until the next change.
+    async fn exchange(
+        &mut self,
+        link: &mut Arrivals,
+        Timers { look, shrink }: &mut Timers<'_>,
+        mut requests: Vec<u8>,
+        is_wanted: bool,
+        mut change: impl Future<Output = Change> + Unpin,
+    ) -> Result<Change, Stop> {
         // The task looks now and then how far the subscriber has come. If it has not moved, the task waits for `news`.
         // It always waits for urgent news.
-        let mut timer = pin!(tokio::time::sleep(LOOK));
-        let mut is_timed = false;
         let mut news: Option<Pin<Box<_>>> = None;
-        let mut shrink_timer = pin!(tokio::time::sleep(SHRINK));
         let mut is_shrunk = false;
         loop {
+            if is_wanted {
+                link.publish();
+            }
+            if !requests.is_empty() && !self.write(&requests).await {
+                return Err(skip_to_end(&mut self.recv).await.into());
+            }
+
+            if !std::mem::take(&mut is_shrunk) {
+                shrink.start(SHRINK);
+            }
             if news.is_none() && link.is_open() {
-                if !std::mem::replace(&mut is_timed, true) {
-                    timer.as_mut().reset((now() + LOOK).into());
-                }
+                look.start(LOOK);
                 news = link.urgent_count().map(|count| Box::pin(link.news(count)));
             }
-            let requests = tokio::select! {
+            requests = tokio::select! {
                 biased;
-                Ok(()) = phase.changed() => {
-                    let phase = *phase.borrow_and_update();
-                    let request = announce(phase, &from.peer);
-                    if let Phase::Ended(_) = phase {
-                        return self.finish(link, &request).await.into();
-                    }
-                    request
-                }
-                Ok(()) = wanted.changed() => {
-                    let wanted = *wanted.borrow_and_update();
-                    let was_wanted = std::mem::replace(&mut is_wanted, wanted > Seq::ZERO);
-                    // The publisher is also told that the last wait has ended.
-                    if was_wanted || is_wanted { Incoming::want(wanted) } else { Vec::new() }
-                }
-                () = timer.as_mut(), if is_timed => {
-                    is_timed = false;
+                change = &mut change => return Ok(change),
+                () = poll_fn(|cx| look.poll(cx)) => {
                     let requests = link.take_news();
                     news = (requests.is_empty() && link.is_open()).then(|| Box::pin(link.news(1)));
                     requests
@@ -104,30 +194,16 @@ impl Stream {
                     news = None;
                     link.take_news()
                 }
-                () = shrink_timer.as_mut(), if !is_shrunk => {
-                    link.shrink();
-                    is_shrunk = true;
-                    continue;
+                () = poll_fn(|cx| shrink.poll(cx)) => {
+                    is_shrunk = link.shrink();
+                    Vec::new()
                 }
                 step = step(&mut self.recv, link) => {
+                    step?;
                     news = None;
-                    match step {
-                        Ok(()) if link.is_news_due() => link.take_news(),
-                        Ok(()) => Vec::new(),
-                        Err(Stop::Failed(failure)) => return self.fail(link, from, failure).await,
-                        Err(stop) => return stop,
-                    }
+                    if link.is_news_due() { link.take_news() } else { Vec::new() }
                 }
             };
-            if std::mem::take(&mut is_shrunk) {
-                shrink_timer.as_mut().reset((now() + SHRINK).into());
-            }
-            if is_wanted {
-                link.publish();
-            }
-            if !requests.is_empty() && !self.write(&requests).await {
-                return skip_to_end(&mut self.recv).await.into();
-            }
         }
     }
 

@@ -6,6 +6,7 @@
 //! decoded: its *indices*. All waits are cancel safe, and None says that the receiver has gone.
 
 use std::collections::VecDeque;
+use std::time::{Duration, Instant};
 
 use super::outcomes::Outcomes;
 use super::sink::{Sink, Supply};
@@ -13,8 +14,12 @@ use crate::Seq;
 use crate::engine::Activity;
 use crate::node::identity::NodeId;
 use crate::node::link::{Label, Status};
+use crate::node::time::now;
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::AnyMessage;
+
+/// A look of a worker shows that it is idle only if it has come between two queries that are at most so far apart.
+const RECENT: Duration = Duration::from_millis(500);
 
 pub(in crate::node::topic) struct Handover {
     pub(in crate::node::topic) sink: Box<dyn Sink>,
@@ -32,6 +37,10 @@ pub(in crate::node::topic) struct Handover {
     recalled_below: u64,
     /// The number of the recall after which the publisher waits to hear that the worker is ready.
     open_recall: Option<u64>,
+    /// The time of the last query, and the worker's count of empty looks then.
+    last_query: Option<(Instant, u64)>,
+    /// How many messages had their numbers at the last call of [`renew_lane`](Self::renew_lane).
+    placed_before: u64,
 }
 
 impl Handover {
@@ -50,6 +59,8 @@ impl Handover {
             gaps: VecDeque::new(),
             recalled_below: 0,
             open_recall: None,
+            last_query: None,
+            placed_before: 0,
         }
     }
 
@@ -83,15 +94,20 @@ impl Handover {
         Some(())
     }
 
-    /// Exchanges an empty lane for a new one, which allocates its slots only for its first message.
+    /// Exchanges an empty lane for a new one, which allocates its slots only for its first message. Returns false, and
+    /// keeps the lane, if that has carried a message since the last call.
     ///
     /// Not for a worker, whose recalls name positions in the lane.
-    pub(in crate::node::topic) fn renew_lane(&mut self) {
+    pub(in crate::node::topic) fn renew_lane(&mut self) -> bool {
+        if std::mem::replace(&mut self.placed_before, self.placed) != self.placed {
+            return false;
+        }
         let is_empty = !self.has_run() && self.sink.unread() == 0;
         // The receiver frees the old lane, and one that spins must not call the allocator.
         if is_empty && !self.sink.is_closed() && !self.sink.serves_spinning() {
             self.sink = self.sink.new_lane();
         }
+        true
     }
 
     /// Sends one run of jobs of this node, and places it.
@@ -162,7 +178,7 @@ impl Handover {
     }
 
     /// Returns the answer to a query. The publisher must get it behind the rejections of the jobs that were recalled.
-    pub(in crate::node::topic) fn status(&self, query: u64, activity: &Activity) -> Status {
+    pub(in crate::node::topic) fn status(&mut self, query: u64, activity: &Activity) -> Status {
         let decided = self.sink.decided().min(self.placed);
         let unread = self.sink.unread_in_all_lanes();
         Status {
@@ -170,8 +186,21 @@ impl Handover {
             begun_below: decided + self.gaps_before(decided),
             begun_total: activity.begun(),
             others_waiting: unread.saturating_sub(self.sink.unread()),
-            is_idle: activity.is_idle() && unread == 0,
+            is_idle: self.is_idle(activity) && unread == 0,
         }
+    }
+
+    /// Whether the worker would begin a job now.
+    ///
+    /// One empty look does not show that: the worker may have gone on with another input of its merge or `select!`.
+    /// A stream or a pinned future even leaves its waker behind then. The prompt takes that waker, and only a worker
+    /// that really waits has registered again by the next query.
+    fn is_idle(&mut self, activity: &Activity) -> bool {
+        let (now, looks) = (now(), activity.empty_looks());
+        let before = self.last_query.replace((now, looks));
+        let has_looked =
+            before.is_some_and(|(then, before)| looks > before && now - then <= RECENT);
+        activity.has_run_out() && (self.sink.prompt() || has_looked || activity.is_polling())
     }
 
     /// Whether the publisher has yet to be told something.

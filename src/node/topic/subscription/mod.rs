@@ -53,6 +53,8 @@ pub(super) struct Subscription {
     pub(super) own: Frontier,
     /// Only the tasks of its links hold receivers of this.
     phase: watch::Sender<Phase>,
+    /// Whether the subscriber waits for the end of its messages. Each [`Supplier`] is a receiver of this.
+    is_closing: watch::Sender<bool>,
     origins: Mutex<HashMap<NodeId, Arc<Origin>>>,
     /// The nodes with a starting number at which a task has subscribed, or whose absence was told.
     met: Mutex<Vec<NodeId>>,
@@ -69,6 +71,9 @@ pub(super) enum Phase {
     Draining(Ended),
     Ended(Ended),
 }
+
+/// A task holds this for as long as it may bring further messages. The value says whether the subscriber waits for that.
+pub(super) type Supplier = watch::Receiver<bool>;
 
 /// One run of another node, as a source of messages. A node that was declared dead comes back as another peer.
 #[derive(Default)]
@@ -109,6 +114,8 @@ pub(super) struct Followed {
     pub(super) origin: Arc<Origin>,
     /// Tells the task that the way to the peer stays cut.
     pub(super) cut: Notify,
+    /// None when the peer has said that no further message comes.
+    pub(super) supplier: Mutex<Option<Supplier>>,
 }
 
 impl Subscription {
@@ -142,6 +149,7 @@ impl Subscription {
             activity: Arc::default(),
             own: Frontier::default(),
             phase: watch::Sender::new(Phase::Open),
+            is_closing: watch::Sender::new(false),
             origins: Mutex::default(),
             met: Mutex::default(),
             observers: Mutex::default(),
@@ -171,6 +179,22 @@ impl Subscription {
         });
     }
 
+    pub(super) fn add_supplier(&self) -> Supplier {
+        self.is_closing.subscribe()
+    }
+
+    /// Has the links of a draining subscription ask their publishers to say when no further message comes.
+    pub(super) fn begin_closing(&self) {
+        self.is_closing.send_replace(true);
+        // The links watch only the phase.
+        self.phase.send_modify(|_| {});
+    }
+
+    /// Waits until no task brings a further message.
+    pub(super) async fn supplied(&self) {
+        self.is_closing.closed().await;
+    }
+
     /// Waits until the tasks of all links have ended. Returns false if a message was lost since the drain began.
     pub(super) async fn links_ended(&self) -> bool {
         self.phase.closed().await;
@@ -194,8 +218,12 @@ impl Subscription {
         if latest.upgrade().is_some_and(|latest| Arc::ptr_eq(&latest.peer, peer)) {
             return None;
         }
-        let followed =
-            Arc::new(Followed { peer: peer.clone(), origin: origin.clone(), cut: Notify::new() });
+        let followed = Arc::new(Followed {
+            peer: peer.clone(),
+            origin: origin.clone(),
+            cut: Notify::new(),
+            supplier: Mutex::new(Some(self.add_supplier())),
+        });
         *latest = Arc::downgrade(&followed);
         Some(followed)
     }

@@ -66,6 +66,9 @@ pub(in crate::node::topic) trait Sink: Send + Sync {
     /// Whether a thread that spins may read the lane, as in a merge.
     fn serves_spinning(&self) -> bool;
 
+    /// Wakes the subscriber, so that it looks at its lanes again. Returns whether a thread or a task was waiting.
+    fn prompt(&self) -> bool;
+
     fn source(&self) -> Source;
 }
 
@@ -152,6 +155,15 @@ impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
 
     fn serves_spinning(&self) -> bool {
         self.0.address().endpoint.inbox.serves_spinning()
+    }
+
+    fn prompt(&self) -> bool {
+        let address = self.0.address();
+        let parker = address.endpoint.inbox.parker();
+        let has_waiter = parker.has_waiter();
+        parker.ring_relay();
+        parker.wake();
+        has_waiter
     }
 
     fn source(&self) -> Source {

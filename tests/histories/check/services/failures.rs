@@ -40,6 +40,11 @@ pub fn overdue_ms(record: &Record<'_>, pool: Team, at: Run) -> Option<u64> {
     record.job_timeout_ms(pool, at).map(|limit| limit + limit / 100 + 400 + DELAY_MS)
 }
 
+/// Returns the least time until a worker gets a job again at which it has failed.
+pub fn retry_ms(repeats: u32) -> u64 {
+    100 << repeats.min(5)
+}
+
 /// Whether a worker has run a job for longer than that, over a healthy link.
 pub fn is_overdue(record: &Record<'_>, pool: Team, (message, receipt): Visit<'_>) -> bool {
     let worker = &record.players[&receipt.sub];
@@ -179,7 +184,8 @@ fn pause(record: &Record<'_>, pool: Team, visit @ (message, receipt): Visit<'_>)
     Ok(())
 }
 
-/// A repeat without a key prefers a worker that has not tried the job. A job with a key ends when it is set aside.
+/// Beside a worker that has not tried it, a repeat without a key returns only after a delay, and not for its last try.
+/// A job with a key ends when it is set aside.
 fn next_worker(record: &Record<'_>, pool: Team, (message, receipt): Visit<'_>) -> Verdict {
     let Message { node, job, key, .. } = *message;
     let Receipt { line, sub, .. } = *receipt;
@@ -189,13 +195,26 @@ fn next_worker(record: &Record<'_>, pool: Team, (message, receipt): Visit<'_>) -
         return Ok(());
     }
 
-    demand!(
-        key.is_some()
-            || earlier().all(|it| it.sub != sub)
-            || !has_untried(record, pool, message, last.line, line),
-        "repeated elsewhere",
-        "line {line}: job {job:?} returns to sub {sub}, and another worker has not tried it"
-    );
+    if let (None, Some(own)) = (key, earlier().filter(|it| it.sub == sub).last()) {
+        let has_rival = has_untried(record, pool, message, last.line, line);
+        demand!(
+            !has_rival || receipt.repeats < record.policies[&node].redeliver,
+            "repeated elsewhere",
+            "line {line}: the last try of job {job:?} returns to sub {sub}, and another worker has not tried it"
+        );
+        let may_return = match own.refusal() {
+            Some(Refusal::GivenBack) => {
+                !has_rival || record.ms(own.line, line) >= retry_ms(own.repeats)
+            }
+            refusal => refusal.is_none(),
+        };
+        demand!(
+            may_return || record.may_be_overdue((message, own), line),
+            "repeated later",
+            "line {line}: job {job:?} returns to sub {sub}, which has refused it in line {}",
+            own.ended()
+        );
+    }
     demand!(
         key.is_none()
             || last.refusal() != Some(Refusal::SetAside)

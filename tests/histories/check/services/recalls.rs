@@ -6,7 +6,7 @@ use super::record::{DELAY_MS, Message, Player, Receipt, Record, Visit};
 use super::teams::{self, Choice, Choices, name};
 use super::{Verdict, failures, sends};
 use crate::log::Line;
-use crate::services::{Key, Team};
+use crate::services::{Key, Refusal, Team};
 use crate::step::Run;
 
 /// A job waits for up to 200 ms at a busy worker, and then its recall travels.
@@ -102,7 +102,7 @@ impl Idle<'_> {
         let is_selected = last_part(allowed_ms).is_some_and(|it| match message.key {
             Some(key) => it.has_key(message, key),
             None => {
-                !it.is_avoided(message)
+                !it.is_avoided(visit)
                     && !sends::misses_its_job(self.record, self.worker, message, it.from..to)
                     && !sends::may_be_pinned(self.record, self.team, visit, it.from..to, allowed_ms)
             }
@@ -175,12 +175,23 @@ impl Idle<'_> {
     }
 
     /// Whether the worker may have failed at a job, so that the job waits for a worker that has not.
-    fn is_avoided(&self, message: &Message<'_>) -> bool {
+    fn is_avoided(&self, (message, receipt): Visit<'_>) -> bool {
+        let Self { record, worker, from, .. } = *self;
+        let mut own = message.receipts.iter().filter(|it| it.sub == worker.sub && it.line <= from);
+        let is_due = |it: &Receipt<'_>| {
+            it.refusal() == Some(Refusal::GivenBack)
+                && record.ms(it.ended(), from) >= 2 * failures::retry_ms(it.repeats)
+        };
+        let may_return = receipt.repeats < record.policies[&message.node].redeliver
+            && own.clone().all(is_due)
+            && !record.may_hang(worker, message.node, from, self.to);
+
         let has_tried = |worker: &Player<'_>| {
             message.receipts.iter().any(|it| it.sub == worker.sub && it.line <= self.from)
         };
         message.job.flaw.stops_decoding() && self.worker.node != message.node
-            || has_tried(self.worker) && !self.rivals().all(has_tried)
+            || own.any(|it| it.refusal() == Some(Refusal::SetAside))
+            || has_tried(self.worker) && !self.rivals().all(has_tried) && !may_return
     }
 
     /// Whether a key is known to prefer the worker to each active rival, and no rival runs a job of that key in time.

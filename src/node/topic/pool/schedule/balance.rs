@@ -123,7 +123,7 @@ impl Schedule {
 
     /// Returns the workers that could get a job without a key in place of its holder.
     fn rivals(&self, job: &Job, holder: &Worker) -> impl Iterator<Item = &Worker> {
-        self.eligible(self.avoided(job)).filter(|other| other.id != holder.id)
+        self.eligible().filter(|other| other.id != holder.id && self.may_try(other, job))
     }
 
     /// Chooses the worker for a job that was moved, among those that are `free`. None if the job has to wait here.

@@ -14,9 +14,11 @@
 //! - A worker holds one repeated job at a time. A job that ends each of its workers then uses up only its own repeats.
 //!   A repeated job that waits blocks only the later jobs of its key.
 //!
-//! `balance` decides which jobs leave the worker at which they wait, and `space` says how full the queues are.
+//! `repeats` decides where a repeated job goes, and `balance` which jobs leave the worker at which they wait. `space`
+//! says how full the queues are.
 
 mod balance;
+mod repeats;
 mod space;
 
 pub(in crate::node::topic) use balance::{Recall, Wait};
@@ -108,7 +110,9 @@ impl Schedule {
 
     /// Moves the chosen workers on to a later duty, all at once.
     pub(super) fn set_duty(&mut self, is_chosen: impl Fn(u64) -> bool, duty: Duty) {
-        let may_change = |worker: &&mut Worker| !matches!(worker.duty, Duty::Ended(_));
+        let may_change = |worker: &&mut Worker| {
+            !matches!((worker.duty, duty), (Duty::Ended(_), _) | (Duty::Finishing, Duty::Draining))
+        };
         for worker in self.workers.iter_mut().filter(may_change) {
             if is_chosen(worker.id) {
                 worker.duty = duty;
@@ -169,7 +173,7 @@ impl Schedule {
         let newly_begun = health.begun_total.wrapping_sub(worker.health.begun_total);
         self.begun_total = self.begun_total.wrapping_add(newly_begun);
         let moves_keys = std::mem::replace(&mut worker.health, health).hangs != health.hangs;
-        if health.is_paused {
+        if !health.takes_jobs() {
             returned.extend(worker.assigned.drain(..));
         }
         self.release(id, finished);
@@ -215,21 +219,10 @@ impl Schedule {
         Some(job)
     }
 
-    /// Returns the workers that get new jobs, do not hang, and have not failed at this job.
-    pub(super) fn untried(&self, job: &Job) -> impl Iterator<Item = &Worker> {
-        self.eligible(&job.avoids)
-    }
-
-    fn eligible(&self, avoided: &[u64]) -> impl Iterator<Item = &Worker> {
+    /// Returns the workers that get new jobs, and do not hang.
+    fn eligible(&self) -> impl Iterator<Item = &Worker> {
         let duty = self.preferred_duty();
-        self.workers
-            .iter()
-            .filter(move |it| it.duty == duty && !it.health.hangs && !avoided.contains(&it.id))
-    }
-
-    /// Returns the workers that must not get a job: those that have failed at it, unless all have.
-    fn avoided<'a>(&self, job: &'a Job) -> &'a [u64] {
-        if self.untried(job).next().is_some() { &job.avoids } else { &[] }
+        self.workers.iter().filter(move |it| it.duty == duty && !it.health.hangs)
     }
 
     /// Assigns the waiting jobs for which there is credit: the repeated ones, and then the older ones first.
@@ -240,7 +233,9 @@ impl Schedule {
             let next = self.unkeyed.front().map(|job| job.tag).filter(|it| it.order < self.limit());
             let before = next.map_or_else(|| self.limit(), |tag| tag.order);
             (0..self.workers.len()).for_each(|index| self.assign_keyed(index, before));
-            let Some(index) = next.and_then(|tag| self.find_free(duty, tag, &[])) else { break };
+            let Some(index) = next.and_then(|tag| self.find_free(duty, tag, |_| true)) else {
+                break;
+            };
             self.turn = index + 1;
             self.assign_unkeyed(index);
         }
@@ -254,21 +249,6 @@ impl Schedule {
         for worker in &mut self.workers {
             worker.has_news = true;
             self.wake_ups.add(worker.waker.take());
-        }
-    }
-
-    fn assign_repeated(&mut self, duty: Duty) {
-        let mut at = 0;
-        while let Some(job) = self.repeated.get(at) {
-            let avoids = self.avoided(job);
-            match self.find_free(duty, job.tag, avoids) {
-                Some(index) => {
-                    let job = self.repeated.remove(at).expect("it was found");
-                    self.give(index, job);
-                }
-                None if avoids.is_empty() => break,
-                None => at += 1,
-            }
         }
     }
 
@@ -344,12 +324,17 @@ impl Schedule {
         credit
     }
 
-    fn find_free(&self, duty: Duty, tag: Tag, avoids: &[u64]) -> Option<usize> {
+    fn find_free(
+        &self,
+        duty: Duty,
+        tag: Tag,
+        is_allowed: impl Fn(&Worker) -> bool,
+    ) -> Option<usize> {
         let count = self.workers.len();
         let first = self.turn.min(count);
         let free = (first..count).chain(0..first).filter(|&index| {
             let worker = &self.workers[index];
-            worker.duty == duty && self.credit_for(worker, tag) > 0 && !avoids.contains(&worker.id)
+            worker.duty == duty && self.credit_for(worker, tag) > 0 && is_allowed(worker)
         });
         if tag.moves > 0 {
             return self.choose_for_moved(tag, free);

@@ -35,9 +35,8 @@ impl Schedule {
         self.repeat_bytes
     }
 
-    /// Whether a worker holds a job with a key.
-    pub(in crate::node::topic::pool) fn has_keys(&self) -> bool {
-        !self.holders.is_empty()
+    pub(in crate::node::topic::pool) fn has_worker_without_jobs(&self) -> bool {
+        self.eligible().any(|worker| worker.held == 0 && worker.credit() > 0)
     }
 
     /// Whether a worker holds a job for so long that a query has found it.
@@ -94,6 +93,6 @@ impl Schedule {
         }
 
         let is_starved = |worker: &Worker| worker.credit() > 0 && worker.held_bytes < share;
-        self.unkeyed.is_empty() && self.eligible(&[]).any(is_starved)
+        self.unkeyed.is_empty() && self.eligible().any(is_starved)
     }
 }

@@ -9,8 +9,8 @@
 
 use std::collections::VecDeque;
 
-use super::watch::{Since, Tick};
-use crate::node::topic::pool::{Job, Tag, Waiting};
+use super::watch::Since;
+use crate::node::topic::pool::{Job, Tag, Tick, Waiting};
 use crate::node::topic::reports::discard;
 
 #[derive(Default)]
@@ -19,6 +19,8 @@ pub(super) struct HeldJobs {
     /// One for each job. They are kept apart, so that jobs arrive by one copy for all of them.
     places: VecDeque<Place>,
     given: u64,
+    /// How many bytes the link has sent for all these jobs.
+    given_bytes: u64,
     begun_below: u64,
     waiting_below: u64,
     /// Of the oldest job that waited at the last answer.
@@ -31,6 +33,8 @@ struct Place {
     index: u64,
     /// When the job was given. Once it is known to have begun, when that became known.
     since: Tick,
+    /// How many bytes the jobs before it have had.
+    offset: u64,
 }
 
 impl HeldJobs {
@@ -52,12 +56,18 @@ impl HeldJobs {
         self.places.iter().map(|place| place.index).zip(&mut self.jobs)
     }
 
-    /// Takes all of `jobs`.
-    pub(super) fn append(&mut self, jobs: &mut VecDeque<Job>, now: Tick) {
-        let indices = self.given..self.given + jobs.len() as u64;
-        self.given = indices.end;
-        self.places.extend(indices.map(|index| Place { index, since: now }));
+    /// Counts a job that was sent in so many bytes. [`append`](Self::append) has to follow.
+    #[inline]
+    pub(super) fn add_place(&mut self, bytes: usize, now: Tick) {
+        self.places.push_back(Place { index: self.given, since: now, offset: self.given_bytes });
+        self.given += 1;
+        self.given_bytes += bytes as u64;
+    }
+
+    /// Takes all of `jobs`, each of which has its place.
+    pub(super) fn append(&mut self, jobs: &mut VecDeque<Job>) {
         self.jobs.append(jobs);
+        debug_assert_eq!(self.jobs.len(), self.places.len());
     }
 
     /// Drops the jobs with an index below `end`, and adds their tags to `finished`. Returns whether there were any.
@@ -72,7 +82,7 @@ impl HeldJobs {
 
     /// Takes the first job and its index, if it `is_due`.
     pub(super) fn pop_if(&mut self, is_due: impl Fn(Since) -> bool) -> Option<(u64, Job)> {
-        let &Place { index, since } = self.places.front()?;
+        let &Place { index, since, .. } = self.places.front()?;
         let since = if self.has_begun(index) { Since::Begun(since) } else { Since::Given(since) };
         is_due(since).then(|| self.remove(index)).flatten().map(|job| (index, job))
     }
@@ -129,6 +139,12 @@ impl HeldJobs {
     /// Returns the jobs that may not have begun.
     pub(super) fn unbegun(&self) -> impl Iterator<Item = &Job> + Clone {
         self.jobs.range(self.count_running()..)
+    }
+
+    /// Returns how many bytes were sent from the first job on that may not have begun.
+    pub(super) fn unbegun_bytes(&self) -> usize {
+        let first = self.places.get(self.count_running());
+        first.map_or(0, |place| self.given_bytes - place.offset) as usize
     }
 
     pub(super) fn has_unbegun(&self) -> bool {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::node::link::Status;
-use crate::node::topic::pool::{Health, Occupation, Wait};
+use crate::node::topic::pool::{Health, Occupation, Tick, Wait};
 
 /// The least time between two ticks.
 pub(super) const TICK: Duration = Duration::from_millis(100);
@@ -16,9 +16,8 @@ const WHOLE_TICK: Tick = 2;
 const PROBES_PER_LIMIT: Tick = 8;
 /// A worker that was stuck and has gone on may stall so many times as long before it is stuck again.
 const STUCK_FACTOR: Tick = 4;
-
-/// A count of ticks.
-pub(super) type Tick = u64;
+/// A worker gets a job again a whole tick after it has failed at it. Each repeat doubles that, up to so many times.
+const RETRY_DOUBLINGS_MAX: u32 = 5;
 
 /// What is known of the beginning of a job.
 #[derive(Clone, Copy)]
@@ -29,13 +28,24 @@ pub(super) enum Since {
     Begun(Tick),
 }
 
+/// A query that has no answer yet.
+#[derive(Clone, Copy)]
+struct Query {
+    count: u64,
+    /// When it was asked, or when the bytes in front of it have last moved.
+    since: Tick,
+    /// The worker's stall before the query.
+    stalled: Tick,
+}
+
 pub(super) struct Watch {
     now: Tick,
     /// The time limit of a job. A whole tick is added, in which the node can read that the job is finished.
     limit: Option<Tick>,
     occupation: Occupation,
-    /// The count of the query that has no answer yet, and its time.
-    query: Option<(u64, Tick)>,
+    query: Option<Query>,
+    /// The open query may only wait behind other bytes, which have moved in the last tick.
+    is_in_transit: bool,
     /// The worker's own count of begun jobs, at its last answer.
     last_total: Option<u64>,
     /// How many jobs the worker is known to have begun since the link began.
@@ -49,6 +59,8 @@ pub(super) struct Watch {
     finished: usize,
     finished_lately: usize,
     others_waiting: usize,
+    /// When the last delay of a repeat ends.
+    last_retry: Tick,
 }
 
 impl Watch {
@@ -59,6 +71,7 @@ impl Watch {
             limit: limit.and_then(|limit| in_ticks(limit).ok()?.checked_add(WHOLE_TICK)),
             occupation: if has_queries { Occupation::Still } else { Occupation::Unknown },
             query: None,
+            is_in_transit: false,
             last_total: None,
             begun_total: 0,
             stalled: 0,
@@ -66,6 +79,7 @@ impl Watch {
             finished: 0,
             finished_lately: 0,
             others_waiting: 0,
+            last_retry: 0,
         }
     }
 
@@ -78,12 +92,19 @@ impl Watch {
     }
 
     /// `is_awaited` says that the worker has to begin a job of this publisher, or to pass recalled ones. This may be
-    /// the last tick for a long time, unless the worker `holds_jobs`.
-    pub(super) fn tick(&mut self, is_awaited: bool, holds_jobs: bool) {
+    /// the last tick for a long time, unless the worker `holds_jobs`. `has_moved` says that the connection has
+    /// delivered a part of a backlog since the last tick.
+    pub(super) fn tick(&mut self, is_awaited: bool, holds_jobs: bool, has_moved: bool) {
         self.now += 1;
         self.finished_lately = if holds_jobs { self.finished } else { 0 };
         self.finished = 0;
         self.stalled = if is_awaited { self.stalled + 1 } else { 0 };
+
+        self.is_in_transit = has_moved && self.query.is_some();
+        if let Some(query) = self.query.as_mut().filter(|_| has_moved) {
+            query.since = self.now;
+            self.stalled = self.stalled.min(query.stalled);
+        }
         if self.is_silent() {
             self.occupation = Occupation::Still;
         }
@@ -92,16 +113,17 @@ impl Watch {
     /// Returns the count of a new query, unless one is open or the worker would not answer.
     pub(super) fn begin_query(&mut self, given: u64) -> Option<u64> {
         let can_ask = self.has_queries() && self.query.is_none();
-        can_ask.then(|| self.query.insert((given, self.now)).0)
+        let query = Query { count: given, since: self.now, stalled: self.stalled };
+        can_ask.then(|| self.query.insert(query).count)
     }
 
     pub(super) fn open_query(&self) -> Option<u64> {
-        self.query.map(|(count, _)| count)
+        self.query.map(|query| query.count)
     }
 
     /// Returns false if the status does not answer the open query.
     pub(super) fn handle_status(&mut self, status: Status) -> bool {
-        if self.query.take_if(|(count, _)| *count == status.query).is_none() {
+        if self.query.take_if(|query| query.count == status.query).is_none() {
             return false;
         }
         let before = self.last_total.replace(status.begun_total);
@@ -132,20 +154,32 @@ impl Watch {
         if !self.has_queries() {
             self.note_progress(jobs as u64);
         }
-        self.note_transfer();
+        self.query = self.query.map(|query| Query { since: self.now, ..query });
+        self.stalled = 0;
         self.finished = self.finished.saturating_add(jobs);
         self.limits_until_stuck = 1;
     }
 
-    /// Jobs still get through. An open query may only wait behind large ones, so its time begins again.
-    pub(super) fn note_transfer(&mut self) {
-        self.query = self.query.map(|(count, _)| (count, self.now));
-        self.stalled = 0;
+    /// Whether the last tick has found jobs on their way. A recall would only wait behind them.
+    pub(super) fn is_in_transit(&self) -> bool {
+        self.is_in_transit
+    }
+
+    /// The worker has failed at a job with so many repeats. Returns from when it may get that job again.
+    pub(super) fn delay_retry(&mut self, repeats: u32) -> Tick {
+        let retry = self.now + 1 + (1 << repeats.min(RETRY_DOUBLINGS_MAX));
+        self.last_retry = self.last_retry.max(retry);
+        retry
+    }
+
+    pub(super) fn has_delayed_retry(&self) -> bool {
+        self.now < self.last_retry
     }
 
     /// Writes what the pool has to know of the worker.
     pub(super) fn report(&self, health: &mut Health) {
         health.occupation = self.occupation;
+        health.retries_due = self.now.min(self.last_retry);
         health.begun_total = self.begun_total;
         health.finished_lately = self.finished_lately;
         health.others_waiting = self.others_waiting;
@@ -153,7 +187,7 @@ impl Watch {
 
     /// Whether a query has had no answer for a whole tick.
     pub(super) fn is_silent(&self) -> bool {
-        self.query.is_some_and(|(_, asked_at)| self.now - asked_at >= WHOLE_TICK)
+        self.query.is_some_and(|query| self.now - query.since >= WHOLE_TICK)
     }
 
     /// Returns how a job waits that was given at this time, once it has waited for a whole tick.
@@ -176,7 +210,7 @@ impl Watch {
     pub(super) fn is_overdue(&self, since: Since) -> bool {
         let start = match since {
             Since::Begun(begun_at) => Some(begun_at),
-            Since::Given(given_at) => self.query.map(|(_, asked_at)| asked_at.max(given_at)),
+            Since::Given(given_at) => self.query.map(|query| query.since.max(given_at)),
         };
         start.zip(self.limit).is_some_and(|(start, limit)| self.now - start >= limit)
     }

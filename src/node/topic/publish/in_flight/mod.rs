@@ -8,32 +8,43 @@
 //! *paused* from the request until its receiver has passed them. A node of an earlier release knows no queries, so a
 //! time limit uses a recall there: a job that is still in flight after it has begun.
 //!
+//! **Early queries.** A link also needs answers to go on: while the jobs that have not begun are at their limit in
+//! bytes, and while its worker closes. It then asks at once, and after growing pauses until the ticks take over.
+//!
 //! The drop removes the worker. So a task that returns early, panics or is cancelled gives back what is unfinished: a
 //! job goes to another worker or is undelivered, and a request ends with an error.
+//!
+//! `held` has the jobs, and `watch` the time and what the worker has answered. `questions` decides what the worker is
+//! asked, and `timers` when.
+
+mod held;
+mod questions;
+mod timers;
+mod watch;
+
+pub(super) use questions::Question;
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
-
-use tokio::time::{Sleep, sleep};
+use std::task::{Poll, ready};
 
 use super::feeder::join_group;
-use super::held::HeldJobs;
-use super::watch::{TICK, Watch};
 use crate::Address;
 use crate::engine::Selectable;
 use crate::node::identity::NodeId;
-use crate::node::link::{Request, Status};
+use crate::node::link::Request;
 use crate::node::reason::Ended;
 use crate::node::topic::loss::{Undeliverable, is_recall};
 use crate::node::topic::pool::{
-    AskError, Asker, Health, Job, Profile, Recall, Responded, Response, Tag, Wait, WorkerHandle,
+    AskError, Asker, Health, Job, Profile, Recall, Responded, Response, Retry, Tag, WorkerHandle,
 };
 use crate::node::topic::reports::{Reporter, discard};
 use crate::node::topic::state::TopicState;
 use crate::node::wire::Abilities;
+use held::HeldJobs;
+use timers::Timers;
+use watch::Watch;
 
 /// How many jobs a link takes at once.
 const JOBS: usize = 1024;
@@ -57,7 +68,10 @@ pub(in crate::node::topic) struct InFlight {
     overdue: Vec<u64>,
     /// The count and the cause of the recall after which the worker is not ready yet.
     recall: Option<(u64, Recall)>,
-    timer: Option<Pin<Box<Sleep>>>,
+    timers: Timers,
+    /// The worker gets no further job while those that it has not begun have so many bytes.
+    unbegun_bytes_max: usize,
+    closing: Closing,
     refusals: u32,
 
     /// What the pool has yet to be told.
@@ -68,11 +82,16 @@ pub(in crate::node::topic) struct InFlight {
     has_ended: bool,
 }
 
-/// What the link has to ask the worker's node. Each has the count of the jobs that the worker was given before.
-#[derive(Clone, Copy)]
-pub(super) enum Question {
-    Recall(u64),
-    Query(u64),
+/// How far a worker is with the close of its receiver.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Closing {
+    No,
+    Asked,
+    /// It has begun all its jobs, and waits for more. Until then, a job that it gives back can return to it.
+    Idle,
+    /// No further job comes, and the worker has yet to be told.
+    Complete,
+    Told,
 }
 
 /// Why the link of a worker has woken.
@@ -82,6 +101,8 @@ pub(super) enum News {
     /// The workers may have changed, or an ask may be abandoned. There may be jobs, too.
     Change,
     Tick,
+    /// An early query is due.
+    Query,
 }
 
 impl InFlight {
@@ -110,6 +131,8 @@ impl InFlight {
         topic.subscriber_count.add_workers(pool.count_active() as isize - before as isize);
         drop(inlets);
 
+        // Without queries, a limit could stop a worker that has begun all its jobs.
+        let is_limited = abilities.has_queries() && !topic.is_service();
         Self {
             topic: topic.clone(),
             _reporter: topic.messages.reporter(),
@@ -121,7 +144,13 @@ impl InFlight {
             watch: Watch::new(topic.settings.policy.job_timeout, abilities.has_queries()),
             overdue: Vec::new(),
             recall: None,
-            timer: None,
+            timers: Timers::default(),
+            unbegun_bytes_max: if is_limited {
+                topic.core.limits.unhandled_bytes.max(1)
+            } else {
+                usize::MAX
+            },
+            closing: Closing::No,
             refusals: 0,
             health: Health::default(),
             told_health: Health::default(),
@@ -152,8 +181,11 @@ impl InFlight {
         jobs: &mut VecDeque<Job>,
     ) -> Result<News, Ended> {
         poll_fn(|cx| {
-            if self.has_ticked(cx) {
+            if self.timers.has_ticked(cx, self.needs_ticks()) {
                 return Poll::Ready(Ok(News::Tick));
+            }
+            if self.needs_early_query() && self.timers.is_query_due(cx) {
+                return Poll::Ready(Ok(News::Query));
             }
             let has_changed =
                 ready!(self.worker.poll_news(cx, if can_take { JOBS } else { 0 }, jobs))?;
@@ -162,28 +194,36 @@ impl InFlight {
         .await
     }
 
-    fn has_ticked(&mut self, cx: &mut Context<'_>) -> bool {
-        let is_watched = self.held.len() > 0 || self.health.has_just_refused || self.may_hang();
-        if self.timer.is_none() && is_watched {
-            self.timer = Some(Box::pin(sleep(TICK)));
-        }
-        self.timer.take_if(|timer| timer.as_mut().poll(cx).is_ready()).is_some()
-    }
-
-    /// Takes all of `jobs`, and has each one sent to the worker with its index. A job is given up if that fails.
+    /// Takes all of `jobs`, and has each one sent to the worker with its index. `send` returns how many bytes that has
+    /// taken, and a job is given up if it fails. The jobs beyond the limit in bytes return to the pool.
     pub(super) fn hold(
         &mut self,
         jobs: &mut VecDeque<Job>,
-        mut send: impl FnMut(u64, &Job) -> Result<(), Undeliverable>,
+        mut send: impl FnMut(u64, &Job) -> Result<usize, Undeliverable>,
     ) {
+        let mut unbegun_bytes = self.held.unbegun_bytes();
         let mut sent = 0;
-        while let Some(job) = jobs.get(sent) {
-            match send(self.held.given() + sent as u64, job) {
-                Ok(()) => sent += 1,
+        while let Some(job) = jobs.get(sent)
+            && unbegun_bytes < self.unbegun_bytes_max
+        {
+            let outcome = match job.retry_at(self.worker.id) {
+                Some(Retry::Never(reason)) => Err(reason.clone()),
+                _ => send(self.held.given(), job),
+            };
+            match outcome {
+                Ok(bytes) => {
+                    self.held.add_place(bytes, self.watch.now());
+                    unbegun_bytes += bytes;
+                    sent += 1;
+                }
                 Err(reason) => self.give_up(jobs.remove(sent).expect("it was found"), &reason),
             }
         }
-        self.held.append(jobs, self.watch.now());
+        if sent > 0 {
+            self.timers.hurry();
+        }
+        self.returned.extend(jobs.drain(sent..));
+        self.held.append(jobs);
     }
 
     /// No worker gets this job.
@@ -192,114 +232,17 @@ impl InFlight {
         self.topic.give_up(vec![job], &self.node, reason, &AskError::Undeliverable(reason.clone()));
     }
 
-    // ── queries, recalls and time limits ───────────────────────────────────────────────────────────────────
-
-    /// Repeats the overdue jobs, and decides what the worker has to be asked.
-    pub(super) fn review(&mut self, news: News) -> Option<Question> {
-        let (cause, wants_status) = match news {
-            News::Jobs => return None,
-            News::Change => (self.find_recall(None), self.worker.take_survey()),
-            News::Tick => (self.tick(), self.held.has_unbegun() || self.may_hang()),
-        };
-        match cause.and_then(|cause| self.begin_recall(cause)) {
-            Some(jobs) => Some(Question::Recall(jobs)),
-            None if wants_status => self.watch.begin_query(self.held.given()).map(Question::Query),
-            None => None,
-        }
-    }
-
-    /// The stream has taken a part of the jobs in front of a question.
-    pub(super) fn note_transfer(&mut self) {
-        self.watch.note_transfer();
-    }
-
-    /// Returns the questions that a new stream has to repeat.
-    pub(super) fn open_questions(&self) -> impl Iterator<Item = Question> + use<> {
-        let recall = self.recall.map(|(jobs, _)| Question::Recall(jobs));
-        recall.into_iter().chain(self.watch.open_query().map(Question::Query))
-    }
-
-    /// Whether the keys of a paused worker have to move if it stays away. It may hang in a job of another publisher.
-    fn may_hang(&self) -> bool {
-        self.health.is_paused && self.watch.has_limit()
-    }
-
-    /// Returns the cause of a recall, if one is due.
-    fn tick(&mut self) -> Option<Recall> {
-        self.watch.tick(self.held.has_unbegun() || self.health.is_paused, self.held.len() > 0);
-        self.health.has_just_refused = false;
-        while let Some((index, job)) = self.held.pop_if(|since| self.watch.is_overdue(since)) {
-            self.overdue.push(index);
-            self.repeat(job, &Undeliverable::TimedOut);
-        }
-        if self.watch.is_silent() {
-            self.held.note_waiting(self.held.given());
-        }
-        if self.watch.is_silent() || !self.abilities.has_queries() {
-            self.survey_if_waiting();
-        }
-        self.update();
-
-        let given_at = self.held.first_unbegun_at();
-        let wait = given_at.and_then(|given_at| self.watch.wait_since(given_at));
-        self.worker.note_tick(wait.is_some());
-        let needs_probe = given_at.is_some_and(|given_at| self.watch.needs_probe(given_at));
-        if needs_probe || self.has_overdue_unbegun() {
-            return Some(Recall::Forced);
-        }
-        self.find_recall(wait)
-    }
-
-    fn find_recall(&self, wait: Option<Wait>) -> Option<Recall> {
-        let can_recall = self.abilities.has_recalls() && !self.health.is_paused;
-        can_recall.then(|| self.worker.find_recall(self.held.unbegun(), wait)).flatten()
-    }
-
-    /// Whether a job was repeated that a silent worker may still begin.
-    fn has_overdue_unbegun(&self) -> bool {
-        self.overdue.iter().any(|index| !self.held.has_begun(*index))
-    }
-
-    /// Has the other workers asked what they do, if one of them could take a job of this one.
-    fn survey_if_waiting(&self) {
-        if self.held.unbegun().any(|job| job.tag.key.is_none()) {
-            self.worker.survey();
-        }
-    }
-
-    /// Returns the count of the recall, if the worker has to be asked for one.
-    fn begin_recall(&mut self, cause: Recall) -> Option<u64> {
-        if self.health.is_paused {
-            return None;
-        }
-        let (jobs, has_unbegun) =
-            (self.held.given(), self.held.has_unbegun() || self.has_overdue_unbegun());
-        if !self.abilities.has_recalls() {
-            // Only the time limit makes a recall due. It includes the wait at such a worker.
-            self.held.note_begun(jobs, self.watch.now());
-            return None;
-        }
-
-        // The pool takes back what it has assigned, and the link has not taken.
-        self.health.is_paused = true;
-        self.update();
-        self.health.is_paused = has_unbegun;
-        self.recall = has_unbegun.then_some((jobs, cause));
-        if !self.abilities.has_queries() {
-            self.held.note_begun(jobs, self.watch.now());
-            self.watch.note_progress(0);
-        }
-        has_unbegun.then_some(jobs)
-    }
-
-    /// The worker has failed at a job. Another one gets it, if it has repeats left.
+    /// The worker has failed at a job. That is repeated, if it has repeats left.
     fn repeat(&mut self, mut job: Job, reason: &Undeliverable) {
-        if !job.avoids.contains(&self.worker.id) {
-            job.avoids = [&job.avoids[..], &[self.worker.id]].concat().into();
-        }
-        // The same worker would refuse the job again, and a key selects that worker.
-        let has_chance = matches!(reason, Undeliverable::TimedOut | Undeliverable::GivenBack)
-            || job.tag.key.is_none() && self.worker.has_untried_worker(&job);
+        let may_pass = matches!(reason, Undeliverable::TimedOut | Undeliverable::GivenBack);
+        let retry = match may_pass {
+            true => Retry::From(self.watch.delay_retry(job.repeats)),
+            false => Retry::Never(reason.clone()),
+        };
+        job.note_failure(self.worker.id, retry);
+
+        // A key would select the same worker.
+        let has_chance = may_pass || job.tag.key.is_none() && self.worker.has_untried_worker(&job);
         if has_chance && job.repeats < self.topic.settings.policy.repeats_max {
             self.return_as_repeat(job);
         } else {
@@ -310,6 +253,7 @@ impl InFlight {
     fn return_as_repeat(&mut self, mut job: Job) {
         job.repeats += 1;
         job.tag.moves = 0;
+        job.tag.is_last_try = job.repeats == self.topic.settings.policy.repeats_max;
         self.returned.push(job);
     }
 
@@ -352,15 +296,13 @@ impl InFlight {
                 self.watch.note_progress(0);
             }
             Request::Status(status) => self.handle_status(status),
+            // Each new stream repeats the request.
+            Request::Close => {
+                let is_complete = matches!(self.closing, Closing::Complete | Closing::Told);
+                self.closing = if is_complete { Closing::Complete } else { Closing::Asked };
+                self.timers.hurry();
+            }
             _ => {}
-        }
-    }
-
-    fn handle_status(&mut self, status: Status) {
-        if self.watch.handle_status(status) {
-            self.held.note_begun(status.begun_below, self.watch.now());
-            self.held.note_waiting(status.query);
-            self.survey_if_waiting();
         }
     }
 
@@ -405,10 +347,12 @@ impl InFlight {
     pub(super) fn update(&mut self) {
         if !self.finished.is_empty() {
             self.watch.note_finished(self.finished.len());
+            self.timers.hurry();
         }
         self.watch.report(&mut self.health);
         self.health.running = self.held.count_running();
         self.health.waiting = self.held.waiting();
+        self.health.is_full = self.held.unbegun_bytes() >= self.unbegun_bytes_max;
         self.health.overdue = self.overdue.len();
         self.health.hangs = self.health.overdue > 0 || self.watch.is_stuck();
         self.health.is_failing = self.refusals >= REFUSALS_MAX;
@@ -416,6 +360,19 @@ impl InFlight {
         if !(is_told && self.finished.is_empty() && self.returned.is_empty()) {
             self.worker.update(self.health, &mut self.finished, std::mem::take(&mut self.returned));
         }
+    }
+
+    /// Returns whether the worker has to be told now that no further job comes. The call follows an update.
+    pub(super) fn take_completion(&mut self) -> bool {
+        if self.closing == Closing::Idle {
+            self.closing =
+                if self.worker.try_complete() { Closing::Complete } else { Closing::Asked };
+        }
+        let is_due = self.closing == Closing::Complete;
+        if is_due {
+            self.closing = Closing::Told;
+        }
+        is_due
     }
 
     /// Removes the worker, for this reason. Returns how many jobs are given up with it.

@@ -1,0 +1,48 @@
+//! Which worker gets a repeated job without a key.
+//!
+//! A worker that has not tried the job is the best choice, but it may hang. A worker that has tried it may be broken,
+//! and then always looks free. So beside an untried worker, the job returns there only after a delay, and not for its
+//! last try.
+
+use super::Schedule;
+use crate::node::topic::pool::job::{Job, Retry};
+use crate::node::topic::pool::worker::{Duty, Worker};
+
+impl Schedule {
+    /// Returns the workers that get new jobs, do not hang, and have not failed at this job.
+    pub(in crate::node::topic::pool) fn untried(&self, job: &Job) -> impl Iterator<Item = &Worker> {
+        self.eligible().filter(|worker| job.retry_at(worker.id).is_none())
+    }
+
+    /// Whether the failures of a job allow it to go to this worker now.
+    pub(super) fn may_try(&self, worker: &Worker, job: &Job) -> bool {
+        match job.retry_at(worker.id) {
+            None => true,
+            Some(&Retry::From(tick)) => {
+                let is_last_resort = job.tag.is_last_try || worker.health.hangs;
+                tick <= worker.health.retries_due && !is_last_resort
+                    || self.untried(job).next().is_none()
+            }
+            // No worker is left for the job. The link does not send it, and reports it with this worker's reason.
+            Some(Retry::Never(_)) => {
+                self.eligible().all(|other| matches!(job.retry_at(other.id), Some(Retry::Never(_))))
+            }
+        }
+    }
+
+    pub(super) fn assign_repeated(&mut self, duty: Duty) {
+        let mut at = 0;
+        while let Some(job) = self.repeated.get(at) {
+            let Some(allowed) = self.find_free(duty, job.tag, |it| self.may_try(it, job)) else {
+                if self.find_free(duty, job.tag, |_| true).is_none() {
+                    return;
+                }
+                at += 1;
+                continue;
+            };
+            let untried = self.find_free(duty, job.tag, |it| job.retry_at(it.id).is_none());
+            let job = self.repeated.remove(at).expect("it was found");
+            self.give(untried.unwrap_or(allowed), job);
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! No job without a key waits for long beside a free worker.
+
+use std::future::pending;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use mainspring::Receiver;
+use mainspring::node::{Delivery, Node, Topic, Undeliverable};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{PLAIN, far_and_near, job, next, run, until, worker};
+use crate::network::line::Settings;
+
+const JOB_BYTES: usize = 100;
+/// Values of `capacity_bytes`.
+pub const LIMITS: [usize; 3] = [usize::MAX, JOB_BYTES, 3 * JOB_BYTES];
+
+type Worker = Receiver<Delivery<Bytes>>;
+
+/// Returns a new worker that has begun a job. No other worker may be free.
+async fn hung_worker(jobs: &Topic<Bytes>, staff: &Node) -> Worker {
+    let mut hung = worker(staff, jobs.name());
+    jobs.publisher().send_async(job(u8::MAX, JOB_BYTES)).await.unwrap();
+    next(&mut hung).await;
+    hung
+}
+
+/// A healthy worker gives each second job back once, beside a hung one.
+pub async fn given_back(boss: &Node, staff: &Node, capacity_bytes: usize) {
+    const JOBS: u8 = 6;
+    let jobs = boss.topic_options().capacity_bytes(capacity_bytes).open("given back").unwrap();
+    let _hung = hung_worker(&jobs, staff).await;
+    let (mut healthy, theirs) =
+        (worker(staff, jobs.name()), staff.topic::<Bytes>(jobs.name()).unwrap());
+    jobs.broadcaster().send_batch((0..JOBS).map(|number| job(number, JOB_BYTES))).unwrap();
+
+    let mut finished = Vec::new();
+    while finished.len() < JOBS.into() {
+        let (seq, Delivery { message, repeats, .. }) = healthy.recv_async().await.unwrap();
+        match (message[0] % 2, repeats) {
+            (0, 0) => assert!(theirs.give_back(&healthy, seq)),
+            _ => finished.push(message[0]),
+        }
+    }
+    finished.sort_unstable();
+    assert!(finished.into_iter().eq(0..JOBS));
+}
+
+/// A broken worker gives a job back each time. The delays grow, and the last try waits for the busy worker.
+pub async fn broken(boss: &Node, staff: &Node) {
+    const REPEATS: u32 = 4;
+    let jobs = boss.topic_options().redeliver(REPEATS).open("broken").unwrap();
+    let mut busy = hung_worker(&jobs, staff).await;
+    let (mut broken, theirs) =
+        (worker(staff, jobs.name()), staff.topic::<Bytes>(jobs.name()).unwrap());
+    jobs.publisher().send_async(job(1, JOB_BYTES)).await.unwrap();
+
+    let mut earliest = Instant::now();
+    for repeats in 0..REPEATS {
+        let (seq, delivery) = broken.recv_async().await.unwrap();
+        assert!(delivery.repeats == repeats && Instant::now() >= earliest);
+        assert!(theirs.give_back(&broken, seq));
+        earliest = Instant::now() + Duration::from_millis(100 << repeats);
+    }
+    assert!(timeout(Duration::from_secs(3), broken.recv_async()).await.is_err());
+    assert_eq!(next(&mut busy).await.repeats, REPEATS);
+}
+
+/// How a worker reads two pools.
+#[derive(Clone, Copy, Debug)]
+pub enum Style {
+    Merge,
+    PolledMerge,
+    Futures,
+    Streams,
+}
+
+impl Style {
+    pub const ALL: [Self; 4] = [Self::Merge, Self::PolledMerge, Self::Futures, Self::Streams];
+
+    /// Begins one job, and stays in it.
+    async fn work(self, mut first: Worker, mut second: Worker, begun: UnboundedSender<()>) {
+        let mut merge;
+        match self {
+            Self::Merge => {
+                merge = first.merge(second).unwrap();
+                merge.recv_async().await.unwrap();
+            }
+            Self::PolledMerge => {
+                merge = first.merge(second).unwrap();
+                until(|| merge.try_recv().is_ok()).await;
+            }
+            Self::Futures => tokio::select! {
+                _ = first.recv_async() => {}
+                _ = second.recv_async() => {}
+            },
+            Self::Streams => tokio::select! {
+                _ = first.next() => {}
+                _ = second.next() => {}
+            },
+        }
+        begun.send(()).unwrap();
+        pending().await
+    }
+}
+
+/// All workers but one are in a long job of another pool. A job reaches the free one without visiting each other.
+pub async fn other_input(boss: &Node, staff: &Node, style: Style) {
+    const WORKERS: usize = 7;
+    let [reports, mails] = ["reports", "mails"].map(|name| boss.topic::<Bytes>(name).unwrap());
+    let (tell, mut begun) = unbounded_channel();
+    for count in 1..=WORKERS {
+        tokio::spawn(style.work(worker(staff, "reports"), worker(staff, "mails"), tell.clone()));
+        reports.wait_for_subscribers(count).await.unwrap();
+        mails.wait_for_subscribers(count).await.unwrap();
+
+        let topic = if count < WORKERS { &reports } else { &mails };
+        topic.publisher().send_async(job(0, 1)).await.unwrap();
+        assert!(timeout(Duration::from_secs(20), begun.recv()).await.is_ok(), "{style:?}");
+    }
+}
+
+#[test]
+fn a_repeat_does_not_wait_for_a_hung_worker() {
+    for limit in LIMITS {
+        far_and_near(async |boss, staff| given_back(boss, staff, limit).await);
+    }
+}
+
+#[test]
+fn a_broken_worker_gets_a_repeat_later_each_time_and_never_its_last_try() {
+    far_and_near(broken);
+}
+
+#[test]
+fn a_worker_that_is_busy_with_another_input_is_not_idle() {
+    for style in Style::ALL {
+        far_and_near(async |boss, staff| other_input(boss, staff, style).await);
+    }
+}
+
+#[test]
+fn a_last_try_that_waits_for_a_hung_worker_leaves_bytes_for_the_free_one() {
+    far_and_near(async |boss, staff| {
+        let jobs =
+            boss.topic_options().capacity_bytes(JOB_BYTES).redeliver(1).open("jobs").unwrap();
+        let theirs = staff.topic::<Bytes>("jobs").unwrap();
+        let mut hung = theirs.subscribe_options().pool("workers").prefetch(1).open().unwrap();
+        let mut publisher = jobs.publisher();
+        publisher.send_keyed_async("key", job(0, JOB_BYTES)).await.unwrap();
+        next(&mut hung).await;
+
+        let mut free = worker(staff, "jobs");
+        for number in 1..5 {
+            publisher.send_async(job(number, JOB_BYTES)).await.unwrap();
+            let (seq, delivery) = free.recv_async().await.unwrap();
+            assert_eq!(delivery.message[0], number);
+            assert!(number > 1 || theirs.give_back(&free, seq));
+        }
+    });
+}
+
+#[test]
+fn a_job_never_returns_to_a_worker_that_cannot_decode_it() {
+    run(PLAIN, async |line| {
+        let jobs = line.near.topic_options().redeliver(9).open::<u32>("jobs").unwrap();
+        let mut busy = jobs.subscribe_options().pool("a").prefetch(1).open().unwrap();
+        let (mut publisher, mut undelivered) = (jobs.publisher(), jobs.undelivered());
+        publisher.send_async(1).await.unwrap();
+        next(&mut busy).await;
+
+        let texts = line.far.topic::<String>("jobs").unwrap();
+        let mut outdated = texts.subscribe_options().pool("a").open().unwrap();
+        publisher.send_async(2).await.unwrap();
+        assert!(timeout(Duration::from_secs(5), outdated.recv_async()).await.is_err());
+
+        drop(busy);
+        for _ in 0..2 {
+            assert!(matches!(next(&mut undelivered).await.reason, Undeliverable::NotDecodable(_)));
+        }
+        assert_eq!(jobs.stats().subscribers[0].sent, 2);
+    });
+}
+
+#[test]
+fn the_jobs_that_wait_at_a_worker_stay_within_its_limit_and_each_begun_one_makes_space() {
+    const WAITING_MAX: usize = 3;
+    run(Settings { unhandled_max: WAITING_MAX * 1000, ..PLAIN }, async |line| {
+        let mut stage = worker(&line.far, "jobs");
+        stage.stage();
+        let jobs = line.near.topic::<Bytes>("jobs").unwrap();
+        jobs.wait_for_subscribers(1).await.unwrap();
+        jobs.broadcaster().send_batch((0..64).map(|number| job(number, 1000))).unwrap();
+        sleep(Duration::from_secs(3)).await;
+        assert_eq!(stage.len(), WAITING_MAX);
+
+        // A tick for each three jobs would take more than two seconds.
+        let began = Instant::now();
+        for number in 0..64 {
+            assert_eq!(next(&mut stage).await.message[0], number);
+            assert!(stage.len() <= WAITING_MAX);
+        }
+        assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+    });
+}

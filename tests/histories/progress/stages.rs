@@ -1,0 +1,146 @@
+//! A stage writes its batches after the call, and its last one after `Closed`.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use mainspring::node::{Node, Slow};
+use mainspring::{Receiver, Seq};
+use tokio::time::{sleep, timeout};
+
+use super::{PLAIN, far_and_near, job, next, run, until, worker};
+use crate::network::line::Settings;
+
+/// A worker is lost while it writes its second batch. Its successor gets that batch, and not the first.
+pub async fn lost_batch(boss: &Node, staff: &Node) {
+    let rows = boss.topic_options().require_pool("workers").open::<Bytes>("rows").unwrap();
+    rows.broadcaster().send_batch((0..8).map(|number| job(number, 1))).unwrap();
+    let mut lost = worker(staff, "rows");
+    lost.stage();
+    until(|| lost.len() == 8).await;
+    assert_eq!(lost.recv_batch_async(4, |_, _| {}).await, Ok(4));
+    lost.handled(Seq::MAX);
+    assert_eq!(lost.recv_batch_async(4, |_, _| {}).await, Ok(4));
+    assert!(timeout(Duration::from_secs(1), rows.flush()).await.is_err());
+    drop(lost);
+
+    let mut successor = worker(staff, "rows");
+    for number in 4..8 {
+        assert_eq!(next(&mut successor).await.message[0], number);
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Closer {
+    Subscriber,
+    Worker,
+    Server,
+}
+
+impl Closer {
+    pub const ALL: [Self; 3] = [Self::Subscriber, Self::Worker, Self::Server];
+}
+
+async fn close_and_read<T: Send + 'static>(inbox: &mut Receiver<T>) -> Vec<T> {
+    inbox.close();
+    let mut rest = Vec::new();
+    while inbox.recv_batch_async(16, |_, it| rest.push(it)).await.is_ok() {}
+    rest
+}
+
+/// A receiver closes, reads so many messages and then `Closed`, and only then handles or answers them.
+pub async fn close(boss: &Node, staff: &Node, closer: Closer, count: u8) {
+    let mut inbox = match closer {
+        Closer::Subscriber => {
+            staff.topic::<Bytes>("closed").unwrap().subscribe_options().open_deliveries().unwrap()
+        }
+        Closer::Worker => worker(staff, "closed"),
+        Closer::Server => return close_server(boss, staff, count).await,
+    };
+    inbox.stage();
+    let topic = boss.topic::<Bytes>("closed").unwrap();
+    topic.wait_for_subscribers(1).await.unwrap();
+    topic.broadcaster().send_batch((0..count).map(|number| job(number, 100))).unwrap();
+
+    let rest = close_and_read(&mut inbox).await;
+    assert!(rest.iter().map(|it| it.message[0]).eq(0..count));
+    if boss.id() != staff.id() {
+        assert!(timeout(Duration::from_secs(1), topic.flush()).await.is_err());
+    }
+    inbox.handled(Seq::MAX);
+    drop(inbox);
+    topic.flush().await;
+    assert_eq!(topic.stats().undelivered, 0);
+}
+
+async fn close_server(boss: &Node, staff: &Node, count: u8) {
+    let mut inbox = staff.service::<u8, u8>("closed").unwrap().serve().unwrap();
+    let service = boss.service::<u8, u8>("closed").unwrap();
+    service.wait_for_servers(1).await.unwrap();
+    let asks: Vec<_> = (0..count).map(|number| service.ask(number)).collect();
+
+    for (number, reply) in close_and_read(&mut inbox).await {
+        reply.send(number).unwrap();
+    }
+    drop(inbox);
+    for (number, ask) in (0..).zip(asks) {
+        assert_eq!(ask.await, Ok(number));
+    }
+}
+
+#[test]
+fn the_unwritten_batch_of_a_lost_stage_is_repeated() {
+    far_and_near(lost_batch);
+}
+
+#[test]
+fn a_receiver_closes_before_it_has_handled_the_rest() {
+    for closer in Closer::ALL {
+        far_and_near(async |boss, staff| close(boss, staff, closer, 5).await);
+    }
+}
+
+#[test]
+fn a_stage_closes_behind_more_than_its_publisher_keeps() {
+    for slow in [Slow::Wait, Slow::Skip] {
+        run(Settings { unhandled_max: 1000, ..PLAIN }, async |line| {
+            let mut inbox = line.far.topic::<Bytes>("rows").unwrap().subscribe().unwrap();
+            inbox.stage();
+            let mut publisher =
+                line.near.topic_options().slow(slow).open("rows").unwrap().publisher();
+            for number in 0..20 {
+                publisher.send_async(job(number, 500)).await.unwrap();
+                sleep(Duration::from_millis(10)).await;
+            }
+            let received = close_and_read(&mut inbox).await.len() as u64;
+            assert_eq!((received + inbox.missed(), received == 20), (20, slow == Slow::Wait));
+        });
+    }
+}
+
+#[test]
+fn the_last_worker_gets_what_it_gives_back_after_its_close() {
+    far_and_near(async |boss, staff| {
+        let (mut inbox, theirs) = (worker(staff, "jobs"), staff.topic::<Bytes>("jobs").unwrap());
+        boss.topic("jobs").unwrap().publisher().send_async(job(0, 1)).await.unwrap();
+        inbox.close();
+        let (seq, _) = inbox.recv_async().await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        assert!(theirs.give_back(&inbox, seq));
+        assert_eq!(next(&mut inbox).await.repeats, 1);
+        assert!(inbox.recv_async().await.is_err());
+    });
+}
+
+#[test]
+fn what_a_closed_stage_never_handles_is_undelivered() {
+    run(PLAIN, async |line| {
+        let mut inbox = line.far.topic::<u8>("rows").unwrap().subscribe().unwrap();
+        inbox.stage();
+        let rows = line.near.topic::<u8>("rows").unwrap();
+        rows.publisher().send_async(7).await.unwrap();
+        assert_eq!(close_and_read(&mut inbox).await, [7]);
+        drop(inbox);
+        rows.flush().await;
+        assert_eq!(rows.stats().undelivered, 1);
+    });
+}
