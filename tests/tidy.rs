@@ -58,7 +58,7 @@ const UNSAFE: &[&str] = &[
     "tests/engine/mixed/suspender.rs",
     "tests/engine/sandbox.rs",
     "tests/fuzz/src/codec.rs",
-    "tests/histories/entropy.rs",
+    "tests/histories/network/entropy.rs",
     "tests/journal_fork.rs",
     "tests/suspended/breakpoint.rs",
     "tests/suspended/races/scheduler.rs",

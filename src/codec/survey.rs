@@ -117,7 +117,7 @@ impl<'de, E: de::Error> Deserializer<'de> for Blank<E> {
 
     serde::forward_to_deserialize_any! {
         u8 u16 u32 u64 u128 i8 i16 i32 i64 i128 f32 f64 char unit unit_struct tuple tuple_struct struct enum
-        bytes byte_buf identifier ignored_any
+        identifier ignored_any
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, E> {
@@ -134,6 +134,14 @@ impl<'de, E: de::Error> Deserializer<'de> for Blank<E> {
 
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, E> {
         visitor.visit_str("")
+    }
+
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, E> {
+        visitor.visit_bytes(&[])
+    }
+
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, E> {
+        visitor.visit_bytes(&[])
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, E> {

@@ -101,7 +101,7 @@ fn needs_filled_fields(last: &Last, tuple: Form, read: ReadBack<'_, Digest>) -> 
         return false;
     }
 
-    // A type that has no blank value cannot omit one.
+    // If the type refuses blank elements, the first trial has to do.
     let blank = read(&mut Survey::with_trial(tuple, Trial::Blank(last.element))).ok();
     blank.is_none_or(|blank| blank.tuples.iter().any(|it| last.may_be(it)))
 }

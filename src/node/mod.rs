@@ -5,7 +5,7 @@
 //! | file | content |
 //! |---|---|
 //! | `identity`, `reason`, `event`, `stats` | what users are told |
-//! | `time`, `readiness`, `codec` | the clock; what has woken a task; messages as bytes |
+//! | `time`, `codec` | the clock; messages as bytes |
 //! | `access` | certificates and secrets |
 //! | `wire` | what nodes say before messages flow; how a stream is read |
 //! | `peers` | the other nodes, and the one connection to each |
@@ -29,7 +29,6 @@ mod identity;
 #[doc(hidden)] // for tests
 pub mod link;
 mod peers;
-mod readiness;
 mod reason;
 mod registry;
 mod stats;

@@ -22,7 +22,8 @@ use crate::command::values::{address, size, size_within, time, time_within};
 pub(super) const MESSAGE_MAX: usize = 1 << 20;
 /// After this time, the user is told what the command waits for.
 pub(super) const PATIENCE: Duration = Duration::from_secs(3);
-/// How long members may take to answer, without `--timeout`. A killed one is declared dead in that time.
+/// How long members may take to answer, without `--timeout`. A killed one is declared dead in that time, unless no
+/// other member is left.
 pub(super) const MEMBERS_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Without any of these, the nodes of one user on one machine find each other.

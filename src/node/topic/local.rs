@@ -119,11 +119,6 @@ impl Local {
 
     /// Waits until a drain has put everything into the subscriber's lanes.
     pub(super) async fn handed_over(&self) {
-        // Any other subscriber has handled everything when it asks for more. So its receiver can close after its links,
-        // when the publishers know that.
-        if self.worker().is_some() || self.receiver.address.endpoint.stage().is_some() {
-            self.subscription.begin_closing();
-        }
         self.subscription.supplied().await;
         if let Some(member) = self.forwarder() {
             member.finished().await;
@@ -131,7 +126,7 @@ impl Local {
     }
 
     /// Waits until the tasks of a drain have ended. Returns whether nothing was lost.
-    async fn tasks_ended(&self) -> bool {
+    pub(super) async fn tasks_ended(&self) -> bool {
         let is_whole = self.subscription.links_ended().await;
         match &self.route {
             Route::Member => is_whole,

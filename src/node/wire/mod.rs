@@ -15,9 +15,11 @@
 //! `docs/wire.md` has the bytes. A value on the wire never changes: an extension follows it in the same frame, and a
 //! new variant comes last.
 //!
-//! A `reader` takes the pieces of a stream out of quinn, and its `reassembly` orders them.
+//! A `reader` takes the pieces of a stream out of quinn, and its `reassembly` orders them. `readiness` spares
+//! the task of a stream the polls that would find nothing.
 
 mod reader;
+pub(super) mod readiness;
 mod reassembly;
 
 pub(crate) use reader::{Reader, StreamEnd};

@@ -21,8 +21,8 @@ use std::time::Duration;
 use quinn::{ReadError, RecvStream, VarInt};
 use tokio::time::{Sleep, sleep};
 
+use super::readiness::Readiness;
 use super::reassembly::Reassembly;
-use crate::node::readiness::Readiness;
 
 /// A task can yield many times while it reads a backlog above this size. So each such read also empties quinn.
 const SHORT_BACKLOG_MAX: usize = 256 << 10;
@@ -240,7 +240,7 @@ mod tests {
         (0..=250).cycle().take(8000).collect()
     }
 
-    /// Passes datagrams between the server and its client. Of the client's full ones, it loses as many as `losses` says.
+    /// Passes datagrams between the server and its client. It loses so many of the client's full ones.
     async fn relay(
         socket: UdpSocket,
         server: SocketAddr,

@@ -78,10 +78,12 @@ async fn close_server(boss: &Node, staff: &Node, count: u8) {
     service.wait_for_servers(1).await.unwrap();
     let asks: Vec<_> = (0..count).map(|number| service.ask(number)).collect();
 
-    for (number, reply) in close_and_read(&mut inbox).await {
+    let requests = close_and_read(&mut inbox).await;
+    drop(inbox);
+    sleep(Duration::from_secs(1)).await;
+    for (number, reply) in requests {
         reply.send(number).unwrap();
     }
-    drop(inbox);
     for (number, ask) in (0..).zip(asks) {
         assert_eq!(ask.await, Ok(number));
     }
@@ -122,6 +124,7 @@ fn the_last_worker_gets_what_it_gives_back_after_its_close() {
     far_and_near(async |boss, staff| {
         let (mut inbox, theirs) = (worker(staff, "jobs"), staff.topic::<Bytes>("jobs").unwrap());
         boss.topic("jobs").unwrap().publisher().send_async(job(0, 1)).await.unwrap();
+        inbox.stage();
         inbox.close();
         let (seq, _) = inbox.recv_async().await.unwrap();
         sleep(Duration::from_secs(1)).await;
@@ -142,5 +145,48 @@ fn what_a_closed_stage_never_handles_is_undelivered() {
         drop(inbox);
         rows.flush().await;
         assert_eq!(rows.stats().undelivered, 1);
+    });
+}
+
+#[test]
+fn a_leave_waits_for_the_replies_of_a_server_that_has_closed() {
+    far_and_near(async |boss, staff| {
+        let mut inbox = staff.service::<u8, u8>("echo").unwrap().serve().unwrap();
+        let service = boss.service::<u8, u8>("echo").unwrap();
+        service.wait_for_servers(1).await.unwrap();
+        let ask = service.ask(7);
+        let (number, reply) = close_and_read(&mut inbox).await.remove(0);
+        drop(inbox);
+
+        let mut leave = staff.leave(Duration::from_secs(10));
+        assert!(timeout(Duration::from_secs(1), &mut leave).await.is_err());
+        reply.send(number).unwrap();
+        assert_eq!((ask.await, leave.await), (Ok(7), true));
+    });
+}
+
+#[test]
+fn a_stage_closes_while_the_new_owner_of_its_key_waits_for_it() {
+    run(PLAIN, async |line| {
+        let open = |node: &Node| {
+            let jobs = node.topic::<u8>("jobs").unwrap();
+            let mut stage = jobs.subscribe_options().pool("a").id("w").open().unwrap();
+            stage.stage();
+            stage
+        };
+        let jobs = line.near.topic::<u8>("jobs").unwrap();
+        let (mut old, mut publisher) = (open(&line.near), jobs.publisher());
+        publisher.send_keyed_async("key", 1).await.unwrap();
+        next(&mut old).await;
+        let mut new = open(&line.far);
+        jobs.wait_for_subscribers(2).await.unwrap();
+        publisher.send_keyed_async("key", 2).await.unwrap();
+        old.close();
+        new.close();
+        until(|| jobs.subscribers().is_empty()).await;
+
+        assert!(close_and_read(&mut old).await.is_empty());
+        old.handled(Seq::MAX);
+        assert_eq!(close_and_read(&mut new).await, [2]);
     });
 }

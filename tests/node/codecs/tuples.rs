@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Debug;
 
+use bytes::Bytes;
 use mainspring::node::{Codec, Json, Message, Postcard, dry_run};
 
 use super::support::{DryRun, Ends, Pair, messages};
@@ -123,6 +124,10 @@ fn a_tuple_that_needs_all_of_its_written_fields_arrives_from_any_place() {
 #[test]
 fn a_field_that_is_omitted_without_a_default_hides_no_move() {
     messages! {
+        struct Blobs(
+            #[serde(skip_serializing_if = "Bytes::is_empty")] Bytes,
+            #[serde(default, skip_serializing_if = "Bytes::is_empty")] Bytes,
+        );
         struct Names(
             #[serde(skip_serializing_if = "String::is_empty")] String,
             String,
@@ -132,6 +137,7 @@ fn a_field_that_is_omitted_without_a_default_hides_no_move() {
     let names = |first: &str| Names(first.into(), "b".into(), "c".into());
     kept(vec![names("a")]);
     refused(vec![names("a"), names("")]);
+    refused(vec![Blobs(Bytes::new(), "b".into())]);
 }
 
 #[test]

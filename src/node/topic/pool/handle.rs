@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use super::Pool;
 use super::job::{Asker, Job, Tag};
-use super::schedule::{Recall, Wait, move_jobs};
+use super::schedule::{Recall, Schedule, Wait, move_jobs};
 use super::worker::{Duty, Health};
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
@@ -124,7 +124,9 @@ impl WorkerHandle {
         let state = &mut *self.pool.state.lock();
         match state.schedule.worker(self.id).map(|worker| (worker.duty, worker.held)) {
             Some((Duty::Finishing, 0)) => true,
-            Some((Duty::Draining, 0)) | None => !state.needs_draining_workers(),
+            Some((Duty::Draining, 0)) | None => {
+                !state.needs_draining_worker(Schedule::has_jobs_to_drain)
+            }
             Some(_) => false,
         }
     }
@@ -135,7 +137,8 @@ impl WorkerHandle {
             let worker = state.schedule.worker(self.id);
             let has_all =
                 worker.is_some_and(|it| it.duty == Duty::Draining && it.assigned.is_empty());
-            let is_complete = has_all && !state.needs_draining_workers();
+            let is_complete =
+                has_all && !state.needs_draining_worker(|it| it.has_jobs_for(self.id));
             if is_complete {
                 state.schedule.set_duty(|id| id == self.id, Duty::Finishing);
             }

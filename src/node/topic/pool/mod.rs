@@ -400,10 +400,10 @@ impl State {
         self.is_closed && self.feeders == 0 && self.open == 0
     }
 
-    /// Whether the draining workers may have to take further jobs.
-    fn needs_draining_workers(&self) -> bool {
+    /// Whether a draining worker may have to take further jobs. `has_jobs` says whether any wait for it.
+    fn needs_draining_worker(&self, has_jobs: impl FnOnce(&Schedule) -> bool) -> bool {
         let expects_more = self.feeders > 0 && self.schedule.drain_limit.is_none();
-        self.schedule.count_active() == 0 && (expects_more || self.schedule.has_jobs_to_drain())
+        self.schedule.count_active() == 0 && (expects_more || has_jobs(&self.schedule))
     }
 
     fn takes_workers(&self) -> bool {

@@ -199,20 +199,16 @@ impl<T: Message> Account<T> {
         }
     }
 
-    /// The subscriber may handle nothing until it has read the rest. The lanes of the senders bound that rest.
-    fn begin_closing(&mut self) {
-        self.is_closing = true;
+    /// Tells a subscriber that closes when it has been sent everything.
+    fn complete(&mut self) {
+        if !self.is_closing || self.open.remote.is_member() {
+            return;
+        }
+        // It may handle nothing until it has read the rest. The lanes of the senders bound that rest.
         if self.pace.waits() {
             self.open.backlog_max = usize::MAX;
         }
-    }
-
-    /// Tells a subscriber that closes when it has been sent everything.
-    fn complete(&mut self) {
-        if self.is_closing
-            && !self.open.remote.is_member()
-            && self.input.as_ref().is_none_or(Input::is_empty)
-        {
+        if self.input.as_ref().is_none_or(Input::is_empty) {
             self.is_closing = false;
             self.tell_gap();
             self.open.outgoing.push_complete();
@@ -284,7 +280,7 @@ impl<T: Message> Source for Account<T> {
             self.open.handle_request(request)?;
             match *request {
                 Request::Wanted(seq) => self.wanted = (seq > Seq::ZERO).then_some(seq),
-                Request::Close => self.begin_closing(),
+                Request::Close => self.is_closing = true,
                 _ => {}
             }
         }

@@ -48,8 +48,8 @@ use super::state::{Halt, Source, TopicState};
 use crate::node::core::{BoxFuture, GOODBYE};
 use crate::node::link::Request;
 use crate::node::peers::Place;
-use crate::node::readiness::{Readiness, when_woken};
 use crate::node::reason::Ended;
+use crate::node::wire::readiness::{Readiness, when_woken};
 use crate::node::wire::{Question, Reader, StreamEnd, ask_for_subscription, skip_to_end};
 
 /// How long a subscriber may be without a stream while its node is connected.

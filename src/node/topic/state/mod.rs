@@ -190,6 +190,11 @@ impl TopicState {
             return false;
         };
         self.drain_local(&local);
+        // Any other subscriber finishes its messages without the end. So its receiver closes after its links, when the
+        // publishers know of that.
+        if self.is_service() || local.receiver.address.endpoint.stage().is_some() {
+            local.subscription.begin_closing();
+        }
         let (group, closing) = (self.group.clone(), CloseOnDrop(local.receiver.address.clone()));
         self.core.tasks.spawn(async move {
             group.dismissed(&local.member).await;
@@ -197,6 +202,17 @@ impl TopicState {
             drop(closing);
         });
         true
+    }
+
+    /// Whether this is a server whose receiver has closed itself, and has got all requests. Its replies outlive that
+    /// receiver.
+    pub(super) fn only_answers(&self, local: &Local) -> bool {
+        self.is_service() && local.subscription.is_complete()
+    }
+
+    /// Whether the drop of its receiver has ended a subscriber of this node.
+    pub(super) fn is_dropped(&self, local: &Local) -> bool {
+        local.receiver.has_left() && !self.only_answers(local)
     }
 
     /// A subscriber of this node takes nothing new from this node. It gets what was sent before.

@@ -117,7 +117,7 @@ impl Arrivals {
         self.incoming.received()
     }
 
-    /// Returns how many bytes the publisher can send ahead. None for a worker, whose prefetch is the only limit.
+    /// Returns how many bytes the publisher can send ahead. None for a worker, whose lane takes all its jobs.
     pub(super) fn backlog_max(&self) -> Option<usize> {
         (!self.to.subscription.is_worker()).then_some(self.backlog_max)
     }

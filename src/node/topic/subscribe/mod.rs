@@ -32,8 +32,8 @@ use crate::node::core::GOODBYE;
 use crate::node::event::Event;
 use crate::node::identity::random;
 use crate::node::peers::Peer;
-use crate::node::readiness::when_woken;
 use crate::node::reason::{Ended, Refusal};
+use crate::node::wire::readiness::when_woken;
 use crate::node::wire::{
     FrameError, LinkEnd, PublisherTerms, SUBSCRIBE, Subscribe, Subscribed, read_extended,
     write_frame,

@@ -13,10 +13,10 @@ use super::arrivals::{Arrivals, Failure};
 use crate::Seq;
 use crate::node::link::{Incoming, Unreadable};
 use crate::node::peers::Peer;
-use crate::node::readiness::{Readiness, when_woken};
 use crate::node::reason::Ended;
 use crate::node::time::now;
 use crate::node::topic::subscription::{Followed, Phase};
+use crate::node::wire::readiness::{Readiness, when_woken};
 use crate::node::wire::{LinkEnd, Reader, skip_to_end};
 
 /// How often the task looks how far the subscriber has come, while it goes on.

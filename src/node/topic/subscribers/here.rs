@@ -237,6 +237,9 @@ impl TopicState {
                 _ = dropped => {}
                 () = searching => {}
             }
+            if let Some(server) = topic.local(member_id).filter(|it| topic.only_answers(it)) {
+                server.tasks_ended().await;
+            }
             topic.end_subscription(member_id, Ended::Dropped);
         });
         Some(())

@@ -103,7 +103,7 @@ impl AnyTopic for TopicState {
     fn drain(&self) -> Waiting<bool> {
         let mut locals = self.locals.lock().clone();
         // A receiver that was dropped before has ended its subscription itself.
-        locals.retain(|local| !local.receiver.has_left());
+        locals.retain(|local| !self.is_dropped(local));
         locals.iter().for_each(|local| local.enter(Phase::Draining(Ended::Left)));
         Waiting::new(async move {
             let mut is_whole = true;
@@ -129,7 +129,7 @@ impl AnyTopic for TopicState {
         self.all_pools().iter().for_each(|pool| self.change_workers(pool, || pool.close(None)));
         let locals = self.locals.lock().clone();
         for local in locals {
-            let reason = if local.receiver.has_left() { Ended::Dropped } else { Ended::Left };
+            let reason = if self.is_dropped(&local) { Ended::Dropped } else { Ended::Left };
             self.end_subscription(local.member.id(), reason);
         }
         closed

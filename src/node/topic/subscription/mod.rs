@@ -72,7 +72,7 @@ pub(super) enum Phase {
     Ended(Ended),
 }
 
-/// A task holds this for as long as it may bring further messages. The value says whether the subscriber waits for that.
+/// A task holds this while it may bring further messages. The value says whether the subscriber waits for that.
 pub(super) type Supplier = watch::Receiver<bool>;
 
 /// One run of another node, as a source of messages. A node that was declared dead comes back as another peer.
@@ -188,6 +188,11 @@ impl Subscription {
         self.is_closing.send_replace(true);
         // The links watch only the phase.
         self.phase.send_modify(|_| {});
+    }
+
+    /// Whether the subscriber has waited for the end of its messages, and that has come.
+    pub(super) fn is_complete(&self) -> bool {
+        *self.is_closing.borrow() && self.is_closing.is_closed()
     }
 
     /// Waits until no task brings a further message.

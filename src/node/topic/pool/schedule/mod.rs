@@ -81,6 +81,13 @@ impl Schedule {
         self.waiting_jobs().any(|job| job.tag.order < self.limit())
     }
 
+    /// Whether such a job could go to this worker. The jobs of a key that has left it may wait until it has finished.
+    pub(super) fn has_jobs_for(&self, id: u64) -> bool {
+        let is_own = |key| self.owner_of(key).is_some_and(|owner| self.workers[owner].id == id);
+        self.waiting_jobs()
+            .any(|job| job.tag.order < self.limit() && job.tag.key.is_none_or(is_own))
+    }
+
     /// How many jobs there have been.
     pub(super) fn added(&self) -> u64 {
         self.added
@@ -185,7 +192,22 @@ impl Schedule {
             self.release(id, &[job.tag]);
             job.tag.is_repeated = job.repeats > 0;
         }
+        // A full worker returns jobs each time that it gets some, so that must not sort the whole backlog.
+        let is_plain = |job: &Job| job.tag.key.is_none() && !job.tag.is_repeated;
+        if health.is_full && !moves_keys && returned.iter().all(is_plain) {
+            return self.put_back(returned);
+        }
         self.reroute(returned);
+    }
+
+    /// Puts new jobs without keys back at their places, which are near the front.
+    fn put_back(&mut self, jobs: Vec<Job>) {
+        self.waiting += jobs.len();
+        for job in jobs.into_iter().rev() {
+            let place = self.unkeyed.partition_point(|other| other.tag.order < job.tag.order);
+            self.unkeyed.insert(place, job);
+        }
+        self.assign();
     }
 
     /// A worker no longer holds these jobs.

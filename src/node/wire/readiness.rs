@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use parking_lot::Mutex;
 
 /// Stands between a task and one source, which has to keep its registration from one poll to the next.
-pub(super) struct Readiness {
+pub(in crate::node) struct Readiness {
     waiting: Arc<WaitingTask>,
     /// What the source gets in place of the task's waker.
     waker: Waker,
@@ -29,14 +29,14 @@ impl Wake for WaitingTask {
 }
 
 impl Readiness {
-    pub(super) fn new() -> Self {
+    pub(in crate::node) fn new() -> Self {
         let waiting = Arc::<WaitingTask>::default();
         Self { waker: waiting.clone().into(), waiting }
     }
 
     /// Polls the source, unless its last poll was pending and it has not woken the task since.
     #[inline]
-    pub(super) fn poll<T>(
+    pub(in crate::node) fn poll<T>(
         &self,
         cx: &Context<'_>,
         source: impl FnOnce(&mut Context<'_>) -> Poll<T>,
@@ -57,13 +57,13 @@ impl Readiness {
     }
 
     /// Has the next call poll the source, whose registration no longer covers what the task waits for.
-    pub(super) fn reset(&self) {
+    pub(in crate::node) fn reset(&self) {
         *self.waiting.0.lock() = None;
     }
 }
 
 /// Awaits a future, and polls it only after it has woken the task.
-pub(super) fn when_woken<F: Future>(
+pub(in crate::node) fn when_woken<F: Future>(
     mut future: Pin<&mut F>,
 ) -> impl Future<Output = F::Output> + Unpin {
     let readiness = Readiness::new();
