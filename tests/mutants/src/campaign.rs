@@ -15,7 +15,7 @@ use crate::journal::Journal;
 use crate::kills::Kills;
 use crate::list::{Mutant, Test};
 use crate::tree::Tree;
-use crate::trial::{FOREVER, Outcome, Workshop, limit};
+use crate::trial::{FOREVER, MODEL_TIME_MAX, Outcome, Workshop, limit};
 
 /// The tests of so many mutants run unmutated in a row, and share a build. A larger batch saves builds. A smaller one
 /// brings the first verdict earlier, so that a run with a short time limit gets on.
@@ -96,7 +96,7 @@ fn time_unmutated<'a>(
     workshops: &[Workshop],
     tests: Vec<&'a Test>,
     display: &Display,
-) -> Result<Vec<(&'a Test, Duration)>, Failure> {
+) -> Result<Vec<(&'a Test, Time)>, Failure> {
     let times = in_parallel(workshops, tests, |workshop, test| unmutated(workshop, test, display))?;
     let wrong: Vec<_> = times.iter().filter_map(|(_, time)| time.as_ref().err().cloned()).collect();
     if !wrong.is_empty() {
@@ -105,8 +105,11 @@ fn time_unmutated<'a>(
     Ok(times.into_iter().filter_map(|(test, time)| Some((test, time.ok()?))).collect())
 }
 
+/// How long a test takes without any mutant. None for a model that was stopped before its end.
+type Time = Option<Duration>;
+
 /// A test without any mutant: how long it takes, or what is wrong.
-type Sound<'a> = (&'a Test, Result<Duration, String>);
+type Sound<'a> = (&'a Test, Result<Time, String>);
 
 fn unmutated<'a>(
     workshop: &Workshop,
@@ -119,9 +122,11 @@ fn unmutated<'a>(
     let Some(program) = workshop.build(test, &log)? else {
         return Ok((test, Err(format!("{test} does not compile: target/seeded/logs/{log}.log"))));
     };
-    let (outcome, took) = workshop.run(&program, test, FOREVER, &log)?;
+    let limit = if test.is_model() { MODEL_TIME_MAX } else { FOREVER };
+    let (outcome, took) = workshop.run(&program, test, limit, &log)?;
     let sound = match outcome {
-        Outcome::Passed => Ok(took),
+        Outcome::Passed => Ok(Some(took)),
+        Outcome::Hung if test.is_model() => Ok(None),
         Outcome::Absent => Err(format!("there is no test {test}")),
         _ => Err(format!("{test} does not pass: target/seeded/logs/{log}.log")),
     };
@@ -132,7 +137,7 @@ fn unmutated<'a>(
 fn judge<'a>(
     workshop: &Workshop,
     mutant: &'a Mutant,
-    times: &BTreeMap<&Test, Duration>,
+    times: &BTreeMap<&Test, Time>,
     display: &Display,
 ) -> Result<Judged<'a>, Failure> {
     display.show(&mutant.name);
@@ -151,9 +156,10 @@ fn judge<'a>(
                     format!("{name}: cargo has built nothing, though {} is another", mutant.file);
                 return Err(Failure::Sound(vec![why]));
             }
-            let limit = limit(times[test]);
+            let limit = times[test].map_or(FOREVER, limit);
             let (how, _) = workshop.run(&program, test, limit, log)?;
-            if how.kills() {
+            // Only a test whose time is known can show a hang.
+            if how.kills() && (how != Outcome::Hung || times[test].is_some()) {
                 return Ok(Verdict::Killed { by: test, how });
             }
         }

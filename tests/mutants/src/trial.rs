@@ -25,6 +25,9 @@ const PATIENCE: Duration = Duration::from_secs(15);
 /// Without any mutant it may take so long.
 pub(crate) const FOREVER: Duration = Duration::from_secs(600);
 
+/// Without any mutant, a model runs for so long at most. The largest would take hours in this build, and `cargo loom`
+/// runs each to its end.
+pub(crate) const MODEL_TIME_MAX: Duration = Duration::from_secs(15);
 /// So many histories of nodes may be needed to find a mutant. The first one that fails ends the test.
 const HISTORIES: &str = "100";
 
