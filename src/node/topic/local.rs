@@ -119,7 +119,7 @@ impl Local {
 
     /// Waits until a drain has put everything into the subscriber's lanes.
     pub(super) async fn handed_over(&self) {
-        self.subscription.supplied().await;
+        self.subscription.suppliers.ended().await;
         if let Some(member) = self.forwarder() {
             member.finished().await;
         }

@@ -26,14 +26,16 @@ use super::reassembly::Reassembly;
 
 /// A task can yield many times while it reads a backlog above this size. So each such read also empties quinn.
 const SHORT_BACKLOG_MAX: usize = 256 << 10;
-/// How often a full reader looks for the piece that it lacks. quinn promises no wake-up while it has other pieces.
+/// quinn promises no wake-up while it has unread pieces. So a full reader looks this often for the piece that it lacks,
+/// and without a gap for a reset.
 const GAP_LOOK: Duration = Duration::from_millis(2);
+const RESET_LOOK: Duration = Duration::from_millis(50);
 
 /// The receiving half of a stream.
 pub(crate) struct Reader {
     stream: RecvStream,
     has_piece: Readiness,
-    gap_timer: Option<Pin<Box<Sleep>>>,
+    next_look: Option<Pin<Box<Sleep>>>,
     reassembly: Reassembly,
     /// quinn reports the end only once, and maybe before the reassembly is read.
     end: Option<StreamEnd>,
@@ -58,7 +60,7 @@ impl Reader {
         Self {
             stream,
             has_piece: Readiness::new(),
-            gap_timer: None,
+            next_look: None,
             reassembly: Reassembly::new(bytes_max),
             end: None,
         }
@@ -127,6 +129,8 @@ impl Reader {
     }
 
     /// Takes pieces out of quinn for later reads, and waits for the end of the stream. Cancel safe.
+    ///
+    /// A full reader learns only of a reset. Each other end comes behind the pieces that it has left in quinn.
     pub(in crate::node) async fn read_ahead(&mut self) -> StreamEnd {
         loop {
             if let Err(end) = poll_fn(|cx| self.poll_piece(cx, &mut [])).await {
@@ -167,8 +171,8 @@ impl Reader {
         cx: &mut Context<'_>,
         space: &mut [u8],
     ) -> Poll<Result<usize, StreamEnd>> {
-        if self.reassembly.is_full() && !self.can_fill_first_gap(cx)? {
-            return self.poll_reset(cx).map(Err);
+        if self.reassembly.is_full() {
+            ready!(self.poll_first_gap(cx))?;
         }
 
         // A piece that is cut to the space needs no copy into the reassembly.
@@ -177,30 +181,16 @@ impl Reader {
         Poll::Ready(Ok(self.reassembly.add(piece.offset, &piece.bytes, space)))
     }
 
-    /// Whether quinn's next piece starts the first gap. If not, the task is woken when it may.
-    fn can_fill_first_gap(&mut self, cx: &mut Context<'_>) -> Result<bool, StreamEnd> {
-        let Some(gap) = self.reassembly.first_gap() else { return Ok(false) };
+    /// Is ready when quinn's next piece starts the first gap, or when the stream has ended.
+    fn poll_first_gap(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamEnd>> {
+        let gap = self.reassembly.first_gap();
+        self.next_look = None;
         // A read of no bytes shows the offset, and gives the peer no credit.
-        if self.poll_chunk(cx, 0)?.map(|piece| piece.offset) == Poll::Ready(gap) {
-            self.gap_timer = None;
-            return Ok(true);
+        while Some(ready!(self.poll_chunk(cx, 0))?.offset) != gap {
+            let pause = if gap.is_some() { GAP_LOOK } else { RESET_LOOK };
+            ready!(self.next_look.insert(Box::pin(sleep(pause))).as_mut().poll(cx));
         }
-        if self.gap_timer.insert(Box::pin(sleep(GAP_LOOK))).as_mut().poll(cx).is_ready() {
-            cx.waker().wake_by_ref();
-        }
-        Ok(false)
-    }
-
-    /// Waits for an end of the stream that discards its unread pieces.
-    fn poll_reset(&mut self, cx: &mut Context<'_>) -> Poll<StreamEnd> {
-        // This wait can take the place of a read's.
-        self.has_piece.reset();
-        match ready!(pin!(self.stream.received_reset()).poll(cx)) {
-            Ok(Some(code)) => Poll::Ready(StreamEnd::Reset(code)),
-            // All pieces have arrived. Later reads take them.
-            Ok(None) => Poll::Pending,
-            Err(_) => Poll::Ready(StreamEnd::Broken),
-        }
+        Poll::Ready(Ok(()))
     }
 
     fn poll_chunk(
@@ -223,8 +213,8 @@ impl Reader {
 mod tests {
     use std::net::SocketAddr;
     use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+    use parking_lot::Mutex;
     use quinn::{Endpoint, SendStream, TransportConfig};
     use tokio::net::UdpSocket;
     use tokio::time::timeout;
@@ -245,13 +235,13 @@ mod tests {
         socket: UdpSocket,
         server: SocketAddr,
         client: SocketAddr,
-        losses: Arc<AtomicUsize>,
+        losses: Arc<Mutex<usize>>,
     ) {
         let mut buffer = [0; 2000];
         while let Ok((len, from)) = socket.recv_from(&mut buffer).await {
-            // Relaxed: all tasks have one thread.
-            let count_loss = || losses.try_update(Relaxed, Relaxed, |it| it.checked_sub(1)).is_ok();
-            if !(from == client && len > 1000 && count_loss()) {
+            if from == client && len > 1000 && *losses.lock() > 0 {
+                *losses.lock() -= 1;
+            } else {
                 socket
                     .send_to(&buffer[..len], if from == client { server } else { client })
                     .await
@@ -274,7 +264,7 @@ mod tests {
 
             let socket = UdpSocket::bind(local).await.unwrap();
             let dial = client.connect_with(config, socket.local_addr().unwrap(), "node").unwrap();
-            let losses = Arc::<AtomicUsize>::default();
+            let losses = Arc::<Mutex<usize>>::default();
             let [to, from] = [&server, &client].map(|it| it.local_addr().unwrap());
             tokio::spawn(relay(socket, to, from, losses.clone()));
             let (near, far) = tokio::join!(dial, async { server.accept().await.unwrap().await });
@@ -285,14 +275,13 @@ mod tests {
             let mut reader = Reader::new(far.unwrap().accept_uni().await.unwrap(), BYTES_MAX);
             reader.read_exact(&mut [0]).await.unwrap();
 
-            // Relaxed: see `relay`.
-            losses.store(lost, Relaxed);
+            *losses.lock() = lost;
             send.write_all(&content()).await.unwrap();
             test(send, reader).await;
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
-            timeout(Duration::from_secs(60), run).await.expect("the test ends")
+            timeout(Duration::from_secs(60), run).await.expect("the test ends");
         });
     }
 

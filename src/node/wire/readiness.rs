@@ -51,14 +51,9 @@ impl Readiness {
 
         let polled = source(&mut Context::from_waker(&self.waker));
         if polled.is_ready() {
-            self.reset();
+            *self.waiting.0.lock() = None;
         }
         polled
-    }
-
-    /// Has the next call poll the source, whose registration no longer covers what the task waits for.
-    pub(in crate::node) fn reset(&self) {
-        *self.waiting.0.lock() = None;
     }
 }
 

@@ -69,7 +69,7 @@ impl Scene {
             Self::OtherInput => pools::other_input(boss, staff, choose(pools::Style::ALL)).await,
             Self::LostBatch => stages::lost_batch(boss, staff).await,
             Self::Close => {
-                stages::close(boss, staff, choose(stages::Closer::ALL), fastrand::u8(1..60)).await
+                stages::close(boss, staff, choose(stages::Closer::ALL), fastrand::u8(1..60)).await;
             }
         }
     }

@@ -43,7 +43,7 @@ impl LocalWorker {
         };
         Self {
             node: topic.core.id.clone(),
-            supplier: Some(subscription.add_supplier()),
+            supplier: Some(subscription.suppliers.add()),
             subscription,
             in_flight,
             handover: Handover::new(sink, outcomes, true),
@@ -56,9 +56,10 @@ impl LocalWorker {
 
     pub(in crate::node::topic) async fn run(mut self) {
         let mut jobs = VecDeque::new();
+        let mut is_closing = false;
         let reason = loop {
             let is_busy = self.is_busy();
-            let Self { node, subscription, in_flight, handover, unsent, supplier, .. } = &mut self;
+            let Self { node, subscription, in_flight, handover, unsent, .. } = &mut self;
             let is_open = handover.is_open();
             let outcome = handover.outcomes.news(&subscription.progress, 1);
             let news = tokio::select! {
@@ -68,7 +69,8 @@ impl LocalWorker {
                 }
                 news = in_flight.news(!is_busy, &mut jobs) => news,
                 () = outcome, if is_open => Ok(News::Jobs),
-                Some(()) = async { supplier.as_mut()?.changed().await.ok() } => {
+                () = subscription.suppliers.closing(), if !is_closing => {
+                    is_closing = true;
                     in_flight.handle_request(&Request::Close);
                     Ok(News::Jobs)
                 }

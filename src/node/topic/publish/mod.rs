@@ -124,7 +124,8 @@ impl Publishing {
         }
     }
 
-    pub(super) async fn run(mut self) {
+    /// In a box, since the task would otherwise have space for this struct three times.
+    pub(super) async fn run(mut self: Box<Self>) {
         let peer = self.remote.peer.clone();
         let over = pin!(peer.over());
         let mut over = pin!(when_woken(over));
@@ -163,7 +164,7 @@ impl Publishing {
                 break reason;
             }
         };
-        self.end(reason, streams).await;
+        Box::pin(self.end(reason, streams)).await;
     }
 
     async fn next_step(
@@ -239,14 +240,14 @@ impl Publishing {
         ControlFlow::Continue(())
     }
 
-    async fn end(self, reason: Ended, streams: Streams) {
+    async fn end(self: Box<Self>, reason: Ended, streams: Streams) {
         // The account can take back only the broadcasts that have their numbers.
         if self.remote.worker.is_none() {
             self.topic.dismiss(&self.remote);
             timeout(GOODBYE, self.topic.group.dismissed(&self.remote.address)).await.ok();
         }
 
-        let Self { remote, account, commands, place, .. } = self;
+        let Self { remote, account, commands, place, .. } = *self;
         account.close(reason);
         drop((commands, place));
         if let (Some(mut send), Some(end)) = (streams.send, remote.end.get()) {

@@ -207,7 +207,7 @@ impl TopicState {
     /// Whether this is a server whose receiver has closed itself, and has got all requests. Its replies outlive that
     /// receiver.
     pub(super) fn only_answers(&self, local: &Local) -> bool {
-        self.is_service() && local.subscription.is_complete()
+        self.is_service() && local.subscription.suppliers.is_complete()
     }
 
     /// Whether the drop of its receiver has ended a subscriber of this node.

@@ -201,7 +201,7 @@ impl Subscribing<'_> {
             let connection = self.connect().await?;
             self.open_stream(&connection).await
         };
-        let stream = match opened.await {
+        let mut stream = match opened.await {
             Ok(stream) => stream,
             Err(outcome) => return outcome,
         };
@@ -240,11 +240,13 @@ impl Subscribing<'_> {
         write_frame(&mut send, &(request, terms)).await.map_err(|_| BROKEN)?;
 
         self.is_asking = self.from.peer.abilities.has_accounts();
-        let mut stream = Stream { send, recv: self.to.topic.core.reader(recv) };
+        let mut stream =
+            Stream { send, recv: self.to.topic.core.reader(recv), connection: connection.clone() };
         let (joined_at, terms) = self.read_answer(&mut stream).await?;
         match &mut self.link {
             Some(link) if link.joined_at == joined_at => link.resume(),
-            _ => stream.recv.read_ahead_during(self.begin_link(joined_at, terms)).await?,
+            // In a box, since the task would keep the space for it.
+            _ => stream.recv.read_ahead_during(Box::pin(self.begin_link(joined_at, terms))).await?,
         }
         Ok(stream)
     }
@@ -252,7 +254,7 @@ impl Subscribing<'_> {
     /// Waits until the publisher accepts the subscription. Its node may have no such topic yet.
     async fn read_answer(
         &mut self,
-        Stream { send, recv }: &mut Stream,
+        Stream { send, recv, .. }: &mut Stream,
     ) -> Result<(Seq, Option<PublisherTerms>), Outcome> {
         let Self { link, to, from, history, phase, is_asking, .. } = self;
         let has_link = link.is_some();

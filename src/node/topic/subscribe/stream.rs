@@ -5,7 +5,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use quinn::SendStream;
+use quinn::{Connection, SendStream};
 use tokio::sync::watch;
 use tokio::time::{Sleep, sleep};
 
@@ -15,7 +15,7 @@ use crate::node::link::{Incoming, Unreadable};
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
 use crate::node::time::now;
-use crate::node::topic::subscription::{Followed, Phase};
+use crate::node::topic::subscription::{Followed, Phase, Supplier};
 use crate::node::wire::readiness::{Readiness, when_woken};
 use crate::node::wire::{LinkEnd, Reader, skip_to_end};
 
@@ -28,6 +28,7 @@ const SHRINK: Duration = Duration::from_millis(250);
 pub(super) struct Stream {
     pub(super) send: SendStream,
     pub(super) recv: Reader,
+    pub(super) connection: Connection,
 }
 
 /// How a stream has ended.
@@ -57,7 +58,7 @@ pub(super) fn announce(phase: Phase, peer: &Peer) -> Vec<u8> {
 
 /// Returns the request of a subscriber that waits for the end of its messages, if it does.
 fn ask_to_complete(from: &Followed) -> Vec<u8> {
-    let is_closing = from.supplier.lock().as_ref().is_some_and(|it| *it.borrow());
+    let is_closing = from.supplier.lock().as_ref().is_some_and(Supplier::is_closing);
     if is_closing && from.peer.abilities.has_closes() { Incoming::close() } else { Vec::new() }
 }
 
@@ -117,7 +118,7 @@ impl<'a> Timer<'a> {
 impl Stream {
     /// Receives messages until the stream or the link ends.
     pub(super) async fn receive(
-        mut self,
+        &mut self,
         link: &mut Arrivals,
         from: &Followed,
         phase: &mut watch::Receiver<Phase>,
@@ -198,7 +199,7 @@ impl Stream {
                     is_shrunk = link.shrink();
                     Vec::new()
                 }
-                step = step(&mut self.recv, link) => {
+                step = step(&mut self.recv, &self.connection, link) => {
                     step?;
                     news = None;
                     if link.is_news_due() { link.take_news() } else { Vec::new() }
@@ -212,7 +213,7 @@ impl Stream {
         self.recv.read_ahead_during(self.send.write_all(requests)).await.is_ok()
     }
 
-    async fn fail(self, link: &mut Arrivals, from: &Followed, failure: Failure) -> Stop {
+    async fn fail(&mut self, link: &mut Arrivals, from: &Followed, failure: Failure) -> Stop {
         let request = match failure {
             Failure::Unreadable(Unreadable::Malformed) => {
                 from.peer.reject();
@@ -229,8 +230,8 @@ impl Stream {
     }
 
     /// Tells the publisher how far the subscriber has come, and waits until it has ended the link.
-    async fn finish(mut self, link: &mut Arrivals, request: &[u8]) -> Option<LinkEnd> {
-        self.recv.read_ahead_during(link.seal()).await;
+    async fn finish(&mut self, link: &mut Arrivals, request: &[u8]) -> Option<LinkEnd> {
+        self.recv.read_ahead_during(Box::pin(link.seal())).await;
         link.give_back_unbegun();
         // If this half has broken, the other one tells why.
         self.write(&[&link.take_news(), request].concat()).await;
@@ -240,7 +241,7 @@ impl Stream {
 }
 
 /// Reads if nothing is left to deliver, and delivers one run or gap. Cancel safe.
-async fn step(recv: &mut Reader, link: &mut Arrivals) -> Result<(), Stop> {
+async fn step(recv: &mut Reader, connection: &Connection, link: &mut Arrivals) -> Result<(), Stop> {
     if let Some(bytes) = link.backlog_max() {
         recv.set_bytes_max(bytes);
     }
@@ -253,5 +254,6 @@ async fn step(recv: &mut Reader, link: &mut Arrivals) -> Result<(), Stop> {
         delivered = link.deliver() => delivered.map_err(Stop::Failed),
         // A subscriber that does not read learns of the end, too.
         end = recv.read_ahead() => Err(LinkEnd::of_stream(end).into()),
+        _ = async { connection.closed().await } => Err(Stop::Broken),
     }
 }

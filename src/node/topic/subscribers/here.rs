@@ -226,8 +226,9 @@ impl TopicState {
         self.core.peers.all().iter().for_each(|peer| local.meet(peer));
         let (topic, address) = (self.clone(), local.receiver.address.clone());
         self.core.tasks.spawn(async move {
+            // Each subscription has this task, so its rare waits have boxes.
             let searching = async {
-                topic.tell_of_ended_runs(&subscription, &address).await;
+                Box::pin(topic.tell_of_ended_runs(&subscription, &address)).await;
                 std::future::pending::<()>().await;
             };
             tokio::select! {
@@ -238,7 +239,7 @@ impl TopicState {
                 () = searching => {}
             }
             if let Some(server) = topic.local(member_id).filter(|it| topic.only_answers(it)) {
-                server.tasks_ended().await;
+                Box::pin(server.tasks_ended()).await;
             }
             topic.end_subscription(member_id, Ended::Dropped);
         });

@@ -162,6 +162,6 @@ impl TopicState {
         self.count_subscribers();
         let node = start.remote.peer.id.clone();
         self.core.tell(&Event::Subscribed { node, topic: self.name.clone() });
-        self.core.tasks.spawn_link(Publishing::new(self.clone(), account, start).run());
+        self.core.tasks.spawn_link(Box::new(Publishing::new(self.clone(), account, start)).run());
     }
 }

@@ -7,6 +7,7 @@
 //! | `receipts`, `responder`, `outcomes` | what it has handled; what a server has answered; either of the two |
 //! | `received` | the forms in which it gets a message |
 //! | `sink`, `handover` | a lane to it; runs, recalls and queries on that lane |
+//! | `suppliers` | the tasks that may still bring messages |
 
 mod frontier;
 mod handover;
@@ -16,6 +17,7 @@ mod receipts;
 mod received;
 mod responder;
 mod sink;
+mod suppliers;
 
 pub use frontier::ReachedError;
 pub(super) use frontier::Standing;
@@ -25,10 +27,11 @@ pub(super) use plan::{Plan, Start, share};
 pub(super) use received::Wrap;
 pub use received::{Delivery, Received};
 pub(super) use sink::{Records, Sink, Supply, sink};
+pub(super) use suppliers::Supplier;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 
 use tokio::sync::{Notify, watch};
 
@@ -41,6 +44,7 @@ use crate::sync::Mutex;
 use crate::{Progress, Receiver, Seq};
 use frontier::Frontier;
 use receipts::{SharedReceipts, Unclaimed, Verdict};
+use suppliers::Suppliers;
 
 pub(super) struct Subscription {
     /// Names it among those of this node.
@@ -49,12 +53,11 @@ pub(super) struct Subscription {
     pub(super) progress: Progress,
     /// What a worker does. Any other subscriber reports nothing here.
     pub(super) activity: Arc<Activity>,
-    /// Has the gaps among the messages of this node.
-    pub(super) own: Frontier,
+    /// Has the gaps among the messages of this node. Most subscriptions never have one.
+    pub(super) own: LazyLock<Frontier>,
     /// Only the tasks of its links hold receivers of this.
     phase: watch::Sender<Phase>,
-    /// Whether the subscriber waits for the end of its messages. Each [`Supplier`] is a receiver of this.
-    is_closing: watch::Sender<bool>,
+    pub(super) suppliers: Arc<Suppliers>,
     origins: Mutex<HashMap<NodeId, Arc<Origin>>>,
     /// The nodes with a starting number at which a task has subscribed, or whose absence was told.
     met: Mutex<Vec<NodeId>>,
@@ -71,9 +74,6 @@ pub(super) enum Phase {
     Draining(Ended),
     Ended(Ended),
 }
-
-/// A task holds this while it may bring further messages. The value says whether the subscriber waits for that.
-pub(super) type Supplier = watch::Receiver<bool>;
 
 /// One run of another node, as a source of messages. A node that was declared dead comes back as another peer.
 #[derive(Default)]
@@ -147,9 +147,9 @@ impl Subscription {
             plan,
             progress,
             activity: Arc::default(),
-            own: Frontier::default(),
+            own: LazyLock::default(),
             phase: watch::Sender::new(Phase::Open),
-            is_closing: watch::Sender::new(false),
+            suppliers: Arc::default(),
             origins: Mutex::default(),
             met: Mutex::default(),
             observers: Mutex::default(),
@@ -179,25 +179,11 @@ impl Subscription {
         });
     }
 
-    pub(super) fn add_supplier(&self) -> Supplier {
-        self.is_closing.subscribe()
-    }
-
     /// Has the links of a draining subscription ask their publishers to say when no further message comes.
     pub(super) fn begin_closing(&self) {
-        self.is_closing.send_replace(true);
+        self.suppliers.begin_closing();
         // The links watch only the phase.
         self.phase.send_modify(|_| {});
-    }
-
-    /// Whether the subscriber has waited for the end of its messages, and that has come.
-    pub(super) fn is_complete(&self) -> bool {
-        *self.is_closing.borrow() && self.is_closing.is_closed()
-    }
-
-    /// Waits until no task brings a further message.
-    pub(super) async fn supplied(&self) {
-        self.is_closing.closed().await;
     }
 
     /// Waits until the tasks of all links have ended. Returns false if a message was lost since the drain began.
@@ -227,7 +213,7 @@ impl Subscription {
             peer: peer.clone(),
             origin: origin.clone(),
             cut: Notify::new(),
-            supplier: Mutex::new(Some(self.add_supplier())),
+            supplier: Mutex::new(Some(self.suppliers.add())),
         });
         *latest = Arc::downgrade(&followed);
         Some(followed)
