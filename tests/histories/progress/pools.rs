@@ -102,7 +102,7 @@ impl Style {
             },
         }
         begun.send(()).unwrap();
-        pending().await;
+        pending::<()>().await;
     }
 }
 
