@@ -142,6 +142,13 @@ fn a_worker_that_is_busy_with_another_input_is_not_idle() {
 }
 
 #[test]
+fn a_merge_that_polls_is_idle_also_behind_a_long_round_trip() {
+    run(Settings { one_way: Duration::from_millis(300), ..PLAIN }, async |line| {
+        other_input(&line.near, &line.far, Style::PolledMerge).await;
+    });
+}
+
+#[test]
 fn a_last_try_that_waits_for_a_hung_worker_leaves_bytes_for_the_free_one() {
     far_and_near(async |boss, staff| {
         let jobs =

@@ -19,7 +19,8 @@ use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::AnyMessage;
 
 /// A look of a worker shows that it is idle only if it has come between two queries that are at most so far apart.
-const RECENT: Duration = Duration::from_millis(500);
+/// The queries of one wait are a round trip apart, which can be long on a crowded line.
+const RECENT: Duration = Duration::from_secs(5);
 
 pub(in crate::node::topic) struct Handover {
     pub(in crate::node::topic) sink: Box<dyn Sink>,
