@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use mainspring::Receiver;
-use mainspring::node::{Delivery, Node, Topic, Undeliverable};
+use mainspring::node::{Delivery, Node, Slow, Topic, Undeliverable};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -211,4 +211,20 @@ fn the_jobs_that_wait_at_a_worker_stay_within_its_limit_and_each_begun_one_makes
         }
         assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
     });
+}
+
+#[test]
+fn a_pool_takes_a_whole_prefetch_beyond_its_capacity_for_a_full_worker() {
+    for slow in [Slow::Wait, Slow::Skip] {
+        run(Settings { unhandled_max: 1000, ..PLAIN }, async |line| {
+            let _worker = worker(&line.far, "jobs");
+            let jobs = line.near.topic_options().slow(slow).capacity(4).open("jobs").unwrap();
+            let mut publisher = jobs.publisher();
+            for number in 0..64 + 4 {
+                publisher.send_async(job(number, 1000)).await.unwrap();
+            }
+            sleep(Duration::from_secs(1)).await;
+            assert_eq!(jobs.stats().undelivered, 0);
+        });
+    }
 }

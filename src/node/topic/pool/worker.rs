@@ -150,6 +150,11 @@ impl Worker {
         if self.health.takes_jobs() { self.profile.prefetch.saturating_sub(self.load()) } else { 0 }
     }
 
+    /// Returns how many further jobs a full worker could hold by its prefetch. So many wait in the pool instead.
+    pub(super) fn withheld(&self) -> usize {
+        if self.health.is_full { self.profile.prefetch.saturating_sub(self.load()) } else { 0 }
+    }
+
     /// A worker holds one repeated job at a time.
     pub(super) fn admits(&self, tag: Tag) -> bool {
         !(tag.is_repeated && self.holds_repeated)

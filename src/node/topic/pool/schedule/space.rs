@@ -1,6 +1,7 @@
 //! How full the queues of a schedule are, for the limits of its pool.
 //!
 //! Repeated jobs run one at a time on each worker. If they counted, they would keep new jobs from the free threads.
+//! Neither do the jobs count that only `unhandled_max` keeps from their workers.
 
 use super::Schedule;
 use crate::node::topic::pool::job::Job;
@@ -25,9 +26,13 @@ impl Schedule {
         self.repeats.min(FREE_REPEATS * self.prefetch_peak)
     }
 
+    fn withheld(&self) -> usize {
+        self.workers.iter().map(Worker::withheld).sum()
+    }
+
     /// Returns how many of the waiting jobs count for the capacity.
     pub(in crate::node::topic::pool) fn backlog(&self) -> usize {
-        self.waiting - self.free_repeats()
+        (self.waiting - self.free_repeats()).saturating_sub(self.withheld())
     }
 
     /// Returns the bytes of the repeated jobs that wait.
@@ -56,7 +61,9 @@ impl Schedule {
 
     /// Returns how many jobs that count a new one with this key would wait behind.
     pub(in crate::node::topic::pool) fn ahead_of(&self, key: Option<u64>) -> usize {
-        let ahead = match self.owner(key) {
+        let owner = self.owner(key);
+        let withheld = owner.map_or_else(|| self.withheld(), Worker::withheld);
+        let ahead = match owner {
             Some(owner) => {
                 owner.keyed.len()
                     + owner.deferred.len()
@@ -64,7 +71,7 @@ impl Schedule {
             }
             None => self.unkeyed.len() + self.repeated.len(),
         };
-        ahead.saturating_sub(self.free_repeats())
+        ahead.saturating_sub(self.free_repeats() + withheld)
     }
 
     /// Returns the worker that still holds jobs of a key, unless that is its `owner`.
