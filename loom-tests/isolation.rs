@@ -323,6 +323,7 @@ fn a_suspended_sweep_stops_no_group_or_outbox() {
     let (group, mut out, mut target) = (engine.group(), engine.outbox(), engine.receiver());
     let (mut member, mut all) = (group.subscribe(), group.broadcaster());
     let to = out.add(&target.address()).unwrap();
+    let addresses = [member.address(), target.address()];
     mainspring::parts::let_stream(&all, false);
     let mut send = |number: u64| (all.send(number).unwrap(), out.send(to, number).unwrap());
     let mut receive = || [member.try_recv().unwrap().1, target.try_recv().unwrap().1];
@@ -334,6 +335,8 @@ fn a_suspended_sweep_stops_no_group_or_outbox() {
     while_suspended(
         move || drop(sweeping.try_recv_event()),
         || {
+            // A `try_recv` would spin for the holder, which loom reports only as too many branches.
+            assert!(!addresses.iter().any(mainspring::parts::is_shard_held));
             send(2);
             assert_eq!([receive(), receive()], [[1, 1], [2, 2]]);
         },

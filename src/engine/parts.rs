@@ -87,6 +87,11 @@ pub fn shard_passes<T>(receiver: &crate::Address<T>) -> u64 {
     receiver.shard.own_passes()
 }
 
+/// Returns whether a thread holds the shard of a receiver.
+pub fn is_shard_held<T>(receiver: &crate::Address<T>) -> bool {
+    receiver.shard.try_query(|_| ()).is_none()
+}
+
 /// Runs a pass of each shard, also of those without work. True if a pass did something.
 pub fn pass_each_shard(engine: &Engine) -> bool {
     engine
