@@ -7,6 +7,7 @@
 
 pub(crate) mod crowds;
 pub(crate) mod forms;
+pub(crate) mod slow_clock;
 
 use std::env;
 use std::io::Write;
@@ -38,8 +39,8 @@ Instructions for one send and one receive of a single message on one thread, wit
 The row of three members has three receives.";
 
 const HOP_LEGEND: &str = "\
-Instructions for one way of a round trip, with those of quinn and tokio. The acknowledgements of a subscriber go by
-the time, so the count is higher on a busy machine.";
+Instructions for one way of a round trip, with those of quinn and tokio. A subscriber acknowledges every 5 ms, so
+the clock runs 50 times slower here: about as much as the program does under valgrind.";
 
 const CROWDS_LEGEND: &str = "\
 Instructions for the calls of a row on one thread, among 10 and among 10,000 other handles. A count may at most

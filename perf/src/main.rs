@@ -107,7 +107,10 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
         }
         Command::Child { job } => child::serve(&job)?,
         Command::Form { name, messages } => count::forms::run(&name, messages)?,
-        Command::Trips { trips, bare } => node::run_trips(trips, bare)?,
+        Command::Trips { trips, bare } => {
+            count::slow_clock::start()?;
+            node::run_trips(trips, bare)?;
+        }
         Command::Crowd { scene, others } => count::crowds::run(&scene, others)?,
         Command::All(all) => run_all(&all, out)?,
         Command::Report(args) => {
