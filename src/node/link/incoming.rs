@@ -264,9 +264,9 @@ impl Incoming {
         vec![DRAIN, 0]
     }
 
-    /// The bytes that ask for [`Note::Complete`], after a stop or a drain.
-    pub fn close() -> Vec<u8> {
-        vec![CLOSE, 0]
+    /// The bytes that ask for [`Note::Complete`], after a stop or a drain. The subscriber has `read` so many messages.
+    pub fn close(read: u64) -> Vec<u8> {
+        sized_request(CLOSE, read, &[])
     }
 }
 

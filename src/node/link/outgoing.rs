@@ -109,8 +109,8 @@ pub enum Request {
     Ready(u64),
     /// The answer to a query.
     Status(Status),
-    /// It drains, and wants to be told when no further message comes.
-    Close,
+    /// It drains, and wants to be told when no further message comes. It has read at least so many.
+    Close(u64),
 }
 
 impl Request {
@@ -442,7 +442,7 @@ fn sized_request(kind: u8, mut body: &[u8]) -> Result<Request, Malformed> {
         FINISHED => Request::Finished(take_number(&mut body)?),
         REJECTED => Request::Rejected(take_number(&mut body)?, body.to_vec()),
         DRAIN => Request::Drain,
-        CLOSE => Request::Close,
+        CLOSE => Request::Close(take_number(&mut body)?),
         READY => Request::Ready(take_number(&mut body)?),
         STATUS => Request::Status(Status::take(&mut body)?),
         PART => take_number(&mut body).map(|_| Request::Part(body.to_vec()))?,

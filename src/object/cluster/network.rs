@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use quinn::{Connection, RecvStream, SendStream};
 use slab::Slab;
@@ -255,7 +256,7 @@ impl Network {
         let _place = neighbour.requests.acquire().await;
         if kind == [SNAPSHOT] {
             let snapshot = self.shared.with(|table| table.snapshot());
-            return send.write_all(&postcard::to_stdvec(&snapshot).ok()?).await.ok();
+            return send.write_chunk(postcard::to_stdvec(&snapshot).ok()?.into()).await.ok();
         }
         let violation =
             match recv.read_to_end(self.shared.limits.state_max + (64 << 10)).await.ok()? {
@@ -300,7 +301,16 @@ async fn open(connection: &Connection, kind: u8) -> Option<(SendStream, RecvStre
 async fn send_large(connection: Connection, (frame, data): (Vec<u8>, DataBytes)) -> Option<()> {
     let (mut send, _) = open(&connection, LARGE).await?;
     send.write_all(&frame).await.ok()?;
-    send.write_all(&data).await.ok()
+    send.write_chunk(Bytes::from_owner(Lent(data))).await.ok()
+}
+
+/// Lets quinn send a state without a copy of it. No send window limits what quinn buffers for all streams.
+struct Lent(DataBytes);
+
+impl AsRef<[u8]> for Lent {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
 }
 
 impl Layer for Network {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use mainspring::node::{Node, Slow};
+use mainspring::node::{Event, Node, Slow};
 use mainspring::{Receiver, Seq};
 use tokio::time::{sleep, timeout};
 
@@ -115,6 +115,53 @@ fn a_stage_closes_behind_more_than_its_publisher_keeps() {
             }
             let received = close_and_read(&mut inbox).await.len() as u64;
             assert_eq!((received + inbox.missed(), received == 20), (20, slow == Slow::Wait));
+        });
+    }
+}
+
+#[test]
+fn a_stage_that_closes_is_sent_its_rest_only_as_it_reads() {
+    for handles in [false, true] {
+        run(Settings { unhandled_max: 64 << 10, ..PLAIN }, async |line| {
+            let mut inbox = line.far.topic::<Bytes>("rows").unwrap().subscribe().unwrap();
+            inbox.stage();
+            let rows = line.near.topic::<Bytes>("rows").unwrap();
+            rows.wait_for_subscribers(1).await.unwrap();
+            rows.broadcaster().send_batch((0..1000).map(|_| job(0, 1000))).unwrap();
+            inbox.close();
+
+            let mut received = 0;
+            while let Ok(count) = inbox.recv_batch_async(50, |_, _| {}).await {
+                received += count;
+                if handles {
+                    inbox.handled(Seq::MAX);
+                }
+                sleep(Duration::from_secs(5)).await;
+                // The limit, and the batch that has crossed it.
+                assert!(inbox.len() <= 66 + 64, "{} wait", inbox.len());
+            }
+            assert_eq!(received, 1000);
+        });
+    }
+}
+
+/// The cut is longer than the idle timeout of the connection, and shorter than the time until a node counts as dead.
+#[test]
+fn a_close_outlasts_its_connection() {
+    for is_worker in [false, true] {
+        run(Settings { unhandled_max: 1000, ..PLAIN }, async |line| {
+            let (rows, mut events) = (line.far.topic::<Bytes>("rows").unwrap(), line.far.events());
+            let options = rows.subscribe_options();
+            let mut inbox = if is_worker { options.pool("a") } else { options }.open().unwrap();
+            inbox.stage();
+            let mut publisher = line.near.topic("rows").unwrap().publisher();
+            for number in 0..20 {
+                publisher.send_async(job(number, 500)).await.unwrap();
+                sleep(Duration::from_millis(10)).await;
+            }
+            line.cut_for(Duration::from_secs(16));
+            assert!(close_and_read(&mut inbox).await.iter().map(|it| it[0]).eq(0..20));
+            while !matches!(next(&mut events).await, Event::Disconnected { .. }) {}
         });
     }
 }

@@ -45,8 +45,8 @@ pub(in crate::node::topic) struct Account<T: Message> {
     wanted: Option<Seq>,
     /// The clock that it was told last.
     told: Seq,
-    /// The subscriber waits to hear that no further message comes.
-    is_closing: bool,
+    /// The subscriber waits to hear that no further message comes. It has read so many.
+    closing: Option<u64>,
     /// What the drop reports as the reason.
     reason: Ended,
 }
@@ -61,6 +61,8 @@ struct Open<T: Message> {
     message_max: usize,
     /// The limit of the [backlog](Self::backlog).
     backlog_max: usize,
+    /// So much of the backlog does not count, since a subscriber that closes has read it.
+    exempt: usize,
     outgoing: Outgoing,
     /// Empty if the messages are the bytes in `outgoing`.
     copies: Copies<T>,
@@ -89,6 +91,7 @@ impl<T: Message> Account<T> {
         let open = Open {
             _reporter: topic.messages.reporter(),
             backlog_max: topic.core.limits.unhandled_bytes,
+            exempt: 0,
             topic,
             remote,
             format: agreed.format.downcast().expect("a topic has one type of messages"),
@@ -106,7 +109,7 @@ impl<T: Message> Account<T> {
             flushes: Vec::new(),
             wanted: None,
             told: Seq::ZERO,
-            is_closing: false,
+            closing: None,
             reason: Ended::Down,
         }
     }
@@ -201,15 +204,15 @@ impl<T: Message> Account<T> {
 
     /// Tells a subscriber that closes when it has been sent everything.
     fn complete(&mut self) {
-        if !self.is_closing || self.open.remote.is_member() {
+        if self.closing.is_none() || self.open.remote.is_member() {
             return;
         }
         // It may handle nothing until it has read the rest. The lanes of the senders bound that rest.
-        if self.pace.waits() {
-            self.open.backlog_max = usize::MAX;
+        if self.closing == Some(self.open.outgoing.sent()) && self.pace.waits() {
+            self.open.exempt = self.open.backlog();
         }
         if self.input.as_ref().is_none_or(Input::is_empty) {
-            self.is_closing = false;
+            self.closing = None;
             self.tell_gap();
             self.open.outgoing.push_complete();
         }
@@ -280,7 +283,7 @@ impl<T: Message> Source for Account<T> {
             self.open.handle_request(request)?;
             match *request {
                 Request::Wanted(seq) => self.wanted = (seq > Seq::ZERO).then_some(seq),
-                Request::Close => self.is_closing = true,
+                Request::Close(read) => self.closing = Some(read),
                 _ => {}
             }
         }
@@ -346,7 +349,7 @@ impl<T: Message> Drop for Account<T> {
 impl<T: Message> Open<T> {
     /// Whether the bytes or the copies have reached their limit.
     fn is_full(&self) -> bool {
-        self.backlog() >= self.backlog_max
+        self.backlog().saturating_sub(self.exempt) >= self.backlog_max
     }
 
     fn backlog(&self) -> usize {
@@ -389,13 +392,14 @@ impl<T: Message> Open<T> {
     }
 
     fn handle_request(&mut self, request: &Request) -> Result<(), Malformed> {
-        let before = self.outgoing.acknowledged();
+        let (before, backlog) = (self.outgoing.acknowledged(), self.backlog());
         self.outgoing.handle_request(request)?;
         match *request {
             Request::Acknowledged(messages) => {
                 self.copies.acknowledge((messages - before) as usize);
                 self.settled_ahead = self.settled_ahead.split_off(&messages);
                 self.settle_below(messages);
+                self.exempt = self.exempt.saturating_sub(backlog - self.backlog());
             }
             Request::Finished(index) => _ = self.settle(index),
             // Each new stream repeats the rejections that are not confirmed.

@@ -71,7 +71,7 @@ impl LocalWorker {
                 () = outcome, if is_open => Ok(News::Jobs),
                 () = subscription.suppliers.closing(), if !is_closing => {
                     is_closing = true;
-                    in_flight.handle_request(&Request::Close);
+                    in_flight.handle_request(&Request::Close(0));
                     Ok(News::Jobs)
                 }
             };

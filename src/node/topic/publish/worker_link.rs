@@ -126,7 +126,7 @@ impl WorkerLink {
                     outgoing.push_confirmed(index);
                 }
             }
-            (Request::Ready(_) | Request::Status(_) | Request::Close, _) | (_, None) => {
+            (Request::Ready(_) | Request::Status(_) | Request::Close(_), _) | (_, None) => {
                 in_flight.handle_request(request);
             }
             (_, Some(_)) => {}

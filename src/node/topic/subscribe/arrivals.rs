@@ -14,7 +14,7 @@ use crate::node::event::Event;
 use crate::node::link::{Incoming, Label, Note, Packer, Unreadable};
 use crate::node::reason::Refusal;
 use crate::node::topic::loss::{Gap, Undeliverable};
-use crate::node::topic::subscription::{Followed, Handover, Outcomes, Records, Supply};
+use crate::node::topic::subscription::{Followed, Handover, Outcomes, Records, Supplier, Supply};
 use crate::{Seq, Ticket};
 
 /// After so many bytes, the publisher should hear what is handled: it keeps the messages until then.
@@ -55,6 +55,17 @@ pub(super) struct Arrivals {
     is_recalled: bool,
     /// The publisher waits for the answer to this query.
     query: Option<u64>,
+    closing: Closing,
+}
+
+/// Whether the subscriber waits to hear that no further message comes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Closing {
+    No,
+    /// The present stream has yet to ask for that.
+    Unasked,
+    /// It has asked when so many messages had arrived.
+    AskedAt(u64),
 }
 
 #[derive(Clone)]
@@ -109,6 +120,7 @@ impl Arrivals {
             is_awaited: false,
             is_recalled: false,
             query: None,
+            closing: Closing::No,
         }
     }
 
@@ -126,6 +138,7 @@ impl Arrivals {
     pub(super) fn resume(&mut self) {
         self.incoming.resume();
         self.handover.outcomes.resume();
+        self.closing = Closing::No;
     }
 
     /// Where the next bytes of the stream go. None while there is something to [deliver](Self::deliver).
@@ -214,7 +227,10 @@ impl Arrivals {
             }
             Some(Note::Query(number)) => self.query = Some(number),
             Some(Note::Limit(bytes)) => self.backlog_max = bytes.min(BACKLOG_MAX) as usize,
-            Some(Note::Complete) => *self.from.supplier.lock() = None,
+            Some(Note::Complete) => {
+                self.closing = Closing::No;
+                *self.from.supplier.lock() = None;
+            }
             Some(Note::Other) => {}
             None => _ = self.incoming.next_record()?,
         }
@@ -295,8 +311,39 @@ impl Arrivals {
         if let Some(query) = self.query.take() {
             news.extend(self.handover.status(query, &self.to.subscription.activity).to_request());
         }
+        news.extend(self.ask_to_complete());
         self.is_awaited = self.is_awaited && self.is_open();
         news
+    }
+
+    /// Looks whether the subscriber has begun to wait for the end of its messages.
+    pub(super) fn note_closing(&mut self) {
+        let is_closing = self.from.supplier.lock().as_ref().is_some_and(Supplier::is_closing);
+        if is_closing && self.closing == Closing::No && self.from.peer.abilities.has_closes() {
+            self.closing = Closing::Unasked;
+        }
+    }
+
+    /// Whether the link has yet to [ask](Self::ask_to_complete) for the end of the messages.
+    pub(super) fn is_close_due(&self) -> bool {
+        match self.closing {
+            Closing::No => false,
+            Closing::Unasked => true,
+            Closing::AskedAt(count) => count < self.received() && !self.to.subscription.is_worker(),
+        }
+    }
+
+    /// Returns the request of a subscriber that waits for the end of its messages, if that is due.
+    ///
+    /// A worker asks once. A plain subscriber asks each time that it has read all that has arrived, which lets the
+    /// publisher send another `unhandled_max`.
+    pub(super) fn ask_to_complete(&mut self) -> Vec<u8> {
+        let is_worker = self.to.subscription.is_worker();
+        if self.is_close_due() && (is_worker || self.handover.sink.unread() == 0) {
+            self.closing = Closing::AskedAt(self.received());
+            return Incoming::close(if is_worker { 0 } else { self.received() });
+        }
+        Vec::new()
     }
 
     /// Waits until there may be [news](Self::take_news) of the messages that are placed by now. Progress is

@@ -15,7 +15,7 @@ use crate::node::link::{Incoming, Unreadable};
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
 use crate::node::time::now;
-use crate::node::topic::subscription::{Followed, Phase, Supplier};
+use crate::node::topic::subscription::{Followed, Phase};
 use crate::node::wire::readiness::{Readiness, when_woken};
 use crate::node::wire::{LinkEnd, Reader, skip_to_end};
 
@@ -54,12 +54,6 @@ pub(super) fn announce(phase: Phase, peer: &Peer) -> Vec<u8> {
         Phase::Draining(_) | Phase::Ended(Ended::Left) => Incoming::stop(),
         Phase::Open | Phase::Ended(_) => Vec::new(),
     }
-}
-
-/// Returns the request of a subscriber that waits for the end of its messages, if it does.
-fn ask_to_complete(from: &Followed) -> Vec<u8> {
-    let is_closing = from.supplier.lock().as_ref().is_some_and(Supplier::is_closing);
-    if is_closing && from.peer.abilities.has_closes() { Incoming::close() } else { Vec::new() }
 }
 
 /// What the subscriber's program has changed.
@@ -142,7 +136,8 @@ impl Stream {
                     return self.finish(link, &announce(phase, &from.peer)).await.into();
                 }
                 Ok(Change::Phase(phase)) => {
-                    [announce(phase, &from.peer), ask_to_complete(from)].concat()
+                    link.note_closing();
+                    [announce(phase, &from.peer), link.ask_to_complete()].concat()
                 }
                 Ok(Change::Wanted(seq)) => {
                     let was_wanted = std::mem::replace(&mut is_wanted, seq > Seq::ZERO);
@@ -172,14 +167,14 @@ impl Stream {
             if is_wanted {
                 link.publish();
             }
-            if !requests.is_empty() && !self.write(&requests).await {
+            if !requests.is_empty() && !self.write(requests).await {
                 return Err(skip_to_end(&mut self.recv).await.into());
             }
 
             if !std::mem::take(&mut is_shrunk) {
                 shrink.start(SHRINK);
             }
-            if news.is_none() && link.is_open() {
+            if news.is_none() && (link.is_open() || link.is_close_due()) {
                 look.start(LOOK);
                 news = link.urgent_count().map(|count| Box::pin(link.news(count)));
             }
@@ -188,7 +183,9 @@ impl Stream {
                 change = &mut change => return Ok(change),
                 () = poll_fn(|cx| look.poll(cx)) => {
                     let requests = link.take_news();
-                    news = (requests.is_empty() && link.is_open()).then(|| Box::pin(link.news(1)));
+                    // No event tells that a stage has read a message.
+                    let waits = requests.is_empty() && link.is_open() && !link.is_close_due();
+                    news = waits.then(|| Box::pin(link.news(1)));
                     requests
                 }
                 Some(()) = async { news.as_mut()?.await; Some(()) } => {
@@ -209,8 +206,9 @@ impl Stream {
     }
 
     /// Sends requests to the publisher. False if this half of the stream has broken.
-    async fn write(&mut self, requests: &[u8]) -> bool {
-        self.recv.read_ahead_during(self.send.write_all(requests)).await.is_ok()
+    async fn write(&mut self, requests: Vec<u8>) -> bool {
+        // Without a copy: answers can be large, and no send window limits what quinn buffers.
+        self.recv.read_ahead_during(self.send.write_chunk(requests.into())).await.is_ok()
     }
 
     async fn fail(&mut self, link: &mut Arrivals, from: &Followed, failure: Failure) -> Stop {
@@ -234,7 +232,7 @@ impl Stream {
         self.recv.read_ahead_during(Box::pin(link.seal())).await;
         link.give_back_unbegun();
         // If this half has broken, the other one tells why.
-        self.write(&[&link.take_news(), request].concat()).await;
+        self.write([&link.take_news(), request].concat()).await;
         self.send.finish().ok();
         skip_to_end(&mut self.recv).await
     }

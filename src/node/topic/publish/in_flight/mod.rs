@@ -297,7 +297,7 @@ impl InFlight {
             }
             Request::Status(status) => self.handle_status(status),
             // Each new stream repeats the request.
-            Request::Close => {
+            Request::Close(_) => {
                 let is_complete = matches!(self.closing, Closing::Complete | Closing::Told);
                 self.closing = if is_complete { Closing::Complete } else { Closing::Asked };
                 self.timers.hurry();
