@@ -169,7 +169,7 @@ pub fn version_count<T: Send + Sync + 'static>(latest: &crate::Latest<T>) -> usi
 
 /// Lets the senders of a new receiver [`recall`] messages.
 pub fn allow_recalls<T: Send + 'static>(receiver: &mut crate::Receiver<T>) {
-    receiver.allow_recalls(Arc::default());
+    receiver.allow_recalls();
 }
 
 /// Withdraws the messages of a sender that its receiver has not begun. Returns their indices.

@@ -245,9 +245,7 @@ impl<T: Send + 'static> EventReader<T> {
     #[inline(always)]
     pub(super) fn limit_for_recalls(&mut self, max: usize) -> usize {
         match &self.dependencies {
-            Some(dependencies) if dependencies.activity.is_some() => {
-                usize::from(!self.drop_recalled())
-            }
+            Some(dependencies) if dependencies.allows_recalls => usize::from(!self.drop_recalled()),
             _ => max,
         }
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use mainspring::error::TryRecvError;
 use mainspring::node::{Event, Node, Slow};
 use mainspring::{Receiver, Seq};
 use tokio::time::{sleep, timeout};
@@ -173,7 +174,10 @@ fn the_last_worker_gets_what_it_gives_back_after_its_close() {
         boss.topic("jobs").unwrap().publisher().send_async(job(0, 1)).await.unwrap();
         inbox.stage();
         inbox.close();
-        let (seq, _) = inbox.recv_async().await.unwrap();
+        // The publisher has begun to query the worker, and the batch ends with an empty look.
+        sleep(Duration::from_secs(1)).await;
+        let mut seq = Seq::ZERO;
+        inbox.recv_batch_async(16, |last, _| seq = last).await.unwrap();
         sleep(Duration::from_secs(1)).await;
         assert!(theirs.give_back(&inbox, seq));
         assert_eq!(next(&mut inbox).await.repeats, 1);
@@ -235,5 +239,107 @@ fn a_stage_closes_while_the_new_owner_of_its_key_waits_for_it() {
         assert!(close_and_read(&mut old).await.is_empty());
         old.handled(Seq::MAX);
         assert_eq!(close_and_read(&mut new).await, [2]);
+    });
+}
+
+#[test]
+fn two_stages_close_while_each_holds_keys_of_the_other() {
+    run(PLAIN, async |line| {
+        let jobs = line.near.topic::<u8>("jobs").unwrap();
+        let open = |id| {
+            let mut stage = jobs.subscribe_options().pool("a").id(id).open().unwrap();
+            stage.stage();
+            stage
+        };
+        let mut publisher = jobs.publisher();
+        let mut send = async |keys: std::ops::Range<u8>| {
+            for key in keys {
+                publisher.send_keyed_async(&key, key).await.unwrap();
+            }
+        };
+
+        let mut old = open("old");
+        send(0..10).await;
+        for _ in 0..10 {
+            next(&mut old).await;
+        }
+        let mut new = open("new");
+        old.close();
+        send(10..20).await;
+        for _ in 0..10 {
+            next(&mut new).await;
+        }
+        send(0..20).await;
+
+        let finish = async |stage: &mut Receiver<u8>| {
+            let rest = close_and_read(stage).await;
+            stage.handled(Seq::MAX);
+            rest.len()
+        };
+        let (first, second) = tokio::join!(finish(&mut old), finish(&mut new));
+        assert_eq!(first + second, 20);
+    });
+}
+
+#[test]
+fn the_publisher_knows_at_closed_what_a_stage_had_handled() {
+    for is_worker in [false, true] {
+        run(PLAIN, async |line| {
+            let theirs = line.far.topic::<u8>("rows").unwrap();
+            let options = theirs.subscribe_options();
+            let mut inbox = if is_worker { options.pool("a") } else { options }.open().unwrap();
+            inbox.stage();
+            let rows = line.near.topic::<u8>("rows").unwrap();
+            rows.publisher().send_async(7).await.unwrap();
+            inbox.close();
+            while inbox.recv_batch_async(16, |_, _| {}).await.is_ok() {
+                sleep(Duration::from_secs(10)).await;
+                inbox.handled(Seq::MAX);
+            }
+
+            line.cut_for(Duration::from_secs(100));
+            rows.flush().await;
+            assert_eq!(rows.stats().undelivered, 0);
+        });
+    }
+}
+
+#[test]
+fn a_stage_that_never_waits_gets_closed() {
+    run(PLAIN, async |line| {
+        let mut inbox = line.far.topic::<u8>("rows").unwrap().subscribe().unwrap();
+        inbox.stage();
+        line.near.topic::<u8>("rows").unwrap().publisher().send_async(7).await.unwrap();
+        inbox.close();
+        until(|| inbox.try_recv().is_ok()).await;
+        until(|| inbox.try_recv() == Err(TryRecvError::Closed)).await;
+    });
+}
+
+#[test]
+fn a_stage_closes_behind_a_long_replay() {
+    run(Settings { unhandled_max: 1000, ..PLAIN }, async |line| {
+        let rows = line.near.topic_options().slow(Slow::Skip).retain(100).open("rows").unwrap();
+        rows.broadcaster().send_batch((0..100).map(|number| job(number, 500))).unwrap();
+        rows.flush().await;
+        let theirs = line.far.topic::<Bytes>("rows").unwrap();
+        let mut inbox = theirs.subscribe_options().retained().open().unwrap();
+        inbox.stage();
+        next(&mut inbox).await;
+        assert_eq!(close_and_read(&mut inbox).await.len(), 99);
+    });
+}
+
+#[test]
+fn a_stage_closes_behind_many_gaps() {
+    run(PLAIN, async |line| {
+        let mut inbox = line.far.topic::<Bytes>("rows").unwrap().subscribe().unwrap();
+        inbox.stage();
+        let rows = line.near.topic_options().message_max(10).open("rows").unwrap();
+        let mut publisher = rows.publisher();
+        for len in [1, 100].repeat(1100) {
+            publisher.send_async(job(0, len)).await.unwrap();
+        }
+        assert_eq!((close_and_read(&mut inbox).await.len(), inbox.missed()), (1100, 1100));
     });
 }

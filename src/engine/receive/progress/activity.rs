@@ -1,4 +1,4 @@
-//! `Activity`: what a receiver that allows recalls does, for other threads to read.
+//! `Activity`: what a receiver does, for other threads to read.
 
 use crate::engine::clock::Seq;
 use crate::sync::Count;

@@ -91,8 +91,10 @@ pub(crate) struct Dependencies {
     never_ends_early: bool,
     /// See [`outcome`](super::outcome).
     pub(super) observer: Option<Box<dyn Fn(Seq, Outcome) + Send + Sync>>,
-    /// If senders may recall messages, so that the receiver checks each one.
+    /// If other threads need to know what the receiver does.
     pub(crate) activity: Option<Arc<Activity>>,
+    /// Senders may recall messages, so the receiver checks each one.
+    pub(crate) allows_recalls: bool,
 }
 
 impl Dependencies {
@@ -317,7 +319,7 @@ impl Dependencies {
     /// Whether a look that finds nothing has more to do than to publish the progress.
     #[inline(always)]
     pub(crate) fn checks_each_look(&self) -> bool {
-        self.limit_at_once == 0 || self.activity.is_some()
+        self.limit_at_once == 0 || self.allows_recalls
     }
 
     /// Reads the limit again.

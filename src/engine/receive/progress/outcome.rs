@@ -25,9 +25,12 @@ impl<T: Send + 'static> Receiver<T> {
     }
 
     /// Lets senders [recall](crate::Sender::recall) messages. The receiver has received nothing yet.
-    ///
-    /// The receiver reports to `activity`.
-    pub(crate) fn allow_recalls(&mut self, activity: Arc<Activity>) {
+    pub(crate) fn allow_recalls(&mut self) {
+        self.events.dependencies.get_or_insert_default().allows_recalls = true;
+    }
+
+    /// Has the receiver report its empty looks. If it allows recalls, it also reports each message that it begins.
+    pub(crate) fn report_to(&mut self, activity: Arc<Activity>) {
         self.events.dependencies.get_or_insert_default().activity = Some(activity);
     }
 

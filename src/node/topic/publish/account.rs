@@ -202,15 +202,13 @@ impl<T: Message> Account<T> {
         }
     }
 
-    /// Tells a subscriber that closes when it has been sent everything.
+    /// Answers a subscriber that closes, and has read all that it was sent: with more, or with the end.
     fn complete(&mut self) {
-        if self.closing.is_none() || self.open.remote.is_member() {
+        if self.closing != Some(self.open.outgoing.sent()) || self.open.remote.is_member() {
             return;
         }
         // It may handle nothing until it has read the rest. The lanes of the senders bound that rest.
-        if self.closing == Some(self.open.outgoing.sent()) && self.pace.waits() {
-            self.open.exempt = self.open.backlog();
-        }
+        self.open.exempt = self.open.backlog();
         if self.input.as_ref().is_none_or(Input::is_empty) {
             self.closing = None;
             self.tell_gap();

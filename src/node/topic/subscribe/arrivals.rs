@@ -165,7 +165,8 @@ impl Arrivals {
     /// Hands the next run or gap to the subscriber. Waits while its lane is full, which blocks the publisher.
     pub(super) async fn deliver(&mut self) -> Result<(), Failure> {
         if !self.handover.has_run() && self.missing.is_none() && self.ticket.is_none() {
-            if self.gaps.len() == GAPS_MAX {
+            // A subscriber that closes may handle nothing before the end.
+            if self.gaps.len() >= GAPS_MAX && self.closing == Closing::No {
                 let passed = self.to.subscription.progress.reached(self.gaps[0]);
                 passed.await.map_err(|_| Failure::Closed)?;
                 self.gaps.pop_front();
@@ -306,12 +307,15 @@ impl Arrivals {
         self.new_bytes = 0;
         self.is_recalled = false;
         self.handover.recall_if_dropped();
+
+        // Either of these can lead to `Closed`. So they are decided first, and follow all that was handled by then.
+        let activity = &self.to.subscription.activity;
+        let status = self.query.take().map(|query| self.handover.status(query, activity));
+        let close = self.ask_to_complete();
+
         let mut news = self.handover.outcomes.take_news(&self.to.subscription.progress);
         news.extend(self.handover.take_ready().into_iter().flat_map(Incoming::ready));
-        if let Some(query) = self.query.take() {
-            news.extend(self.handover.status(query, &self.to.subscription.activity).to_request());
-        }
-        news.extend(self.ask_to_complete());
+        news.extend(status.into_iter().flat_map(|it| it.to_request()).chain(close));
         self.is_awaited = self.is_awaited && self.is_open();
         news
     }
@@ -335,11 +339,12 @@ impl Arrivals {
 
     /// Returns the request of a subscriber that waits for the end of its messages, if that is due.
     ///
-    /// A worker asks once. A plain subscriber asks each time that it has read all that has arrived, which lets the
-    /// publisher send another `unhandled_max`.
-    pub(super) fn ask_to_complete(&mut self) -> Vec<u8> {
+    /// A worker asks once. A plain subscriber asks each time that it has read all that has arrived, and wants more.
+    /// That lets the publisher send another `unhandled_max`.
+    fn ask_to_complete(&mut self) -> Vec<u8> {
         let is_worker = self.to.subscription.is_worker();
-        if self.is_close_due() && (is_worker || self.handover.sink.unread() == 0) {
+        let activity = &self.to.subscription.activity;
+        if self.is_close_due() && (is_worker || self.handover.has_asked_again(activity)) {
             self.closing = Closing::AskedAt(self.received());
             return Incoming::close(if is_worker { 0 } else { self.received() });
         }

@@ -137,7 +137,7 @@ impl Stream {
                 }
                 Ok(Change::Phase(phase)) => {
                     link.note_closing();
-                    [announce(phase, &from.peer), link.ask_to_complete()].concat()
+                    announce(phase, &from.peer)
                 }
                 Ok(Change::Wanted(seq)) => {
                     let was_wanted = std::mem::replace(&mut is_wanted, seq > Seq::ZERO);

@@ -38,10 +38,19 @@ pub(in crate::node::topic) struct Handover {
     recalled_below: u64,
     /// The number of the recall after which the publisher waits to hear that the worker is ready.
     open_recall: Option<u64>,
-    /// The time of the last query, and the worker's count of empty looks then.
-    last_query: Option<(Instant, u64)>,
+    /// What the subscriber had done at the last check, if it had run out of messages.
+    last_check: Option<Check>,
     /// How many messages had their numbers at the last call of [`renew_lane`](Self::renew_lane).
     placed_before: u64,
+}
+
+struct Check {
+    at: Instant,
+    /// How many messages the subscriber had taken.
+    taken: u64,
+    empty_looks: u64,
+    /// How many checks have found new looks since it took the last one.
+    rises: u32,
 }
 
 impl Handover {
@@ -60,7 +69,7 @@ impl Handover {
             gaps: VecDeque::new(),
             recalled_below: 0,
             open_recall: None,
-            last_query: None,
+            last_check: None,
             placed_before: 0,
         }
     }
@@ -193,15 +202,35 @@ impl Handover {
 
     /// Whether the worker would begin a job now.
     ///
-    /// One empty look does not show that: the worker may have gone on with another input of its merge or `select!`.
+    /// One empty look does not show that: the worker may write its batch, or have gone on with another input.
     /// A stream or a pinned future even leaves its waker behind then. The prompt takes that waker, and only a worker
     /// that really waits has registered again by the next query.
     fn is_idle(&mut self, activity: &Activity) -> bool {
-        let (now, looks) = (now(), activity.empty_looks());
-        let before = self.last_query.replace((now, looks));
-        let has_looked =
-            before.is_some_and(|(then, before)| looks > before && now - then <= RECENT);
-        activity.has_run_out() && (self.sink.prompt() || has_looked || activity.is_polling())
+        if !activity.has_run_out() {
+            return false;
+        }
+        let is_recent = self.last_check.as_ref().is_some_and(|it| now() - it.at <= RECENT);
+        let has_looked = self.check(activity.begun(), activity) > 0 && is_recent;
+        self.sink.prompt() || has_looked || activity.is_polling()
+    }
+
+    /// Whether a plain subscriber has read all messages of the lane, and has asked for another one since.
+    ///
+    /// A batch ends with empty looks of its own, which can come long after it has emptied the lane. So the first rise
+    /// of their count shows nothing.
+    pub(in crate::node::topic) fn has_asked_again(&mut self, activity: &Activity) -> bool {
+        self.sink.unread() == 0 && (self.check(self.placed, activity) > 1 || self.sink.prompt())
+    }
+
+    /// Checks a subscriber that has run out of messages after it has `taken` so many. Returns 0 if it has not looked
+    /// since the last such check, and else how many checks have found new looks.
+    fn check(&mut self, taken: u64, activity: &Activity) -> u32 {
+        let empty_looks = activity.empty_looks();
+        let before = self.last_check.take().filter(|it| it.taken == taken);
+        let has_looked = before.as_ref().is_some_and(|it| empty_looks > it.empty_looks);
+        let rises = before.map_or(0, |it| it.rises.saturating_add(has_looked.into()));
+        self.last_check = Some(Check { at: now(), taken, empty_looks, rises });
+        if has_looked { rises } else { 0 }
     }
 
     /// Whether the publisher has yet to be told something.

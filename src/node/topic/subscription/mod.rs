@@ -51,7 +51,7 @@ pub(super) struct Subscription {
     pub(super) id: u64,
     pub(super) plan: Plan,
     pub(super) progress: Progress,
-    /// What a worker does. Any other subscriber reports nothing here.
+    /// What a worker does. Any other subscriber reports only its empty looks.
     pub(super) activity: Arc<Activity>,
     /// Has the gaps among the messages of this node. Most subscriptions never have one.
     pub(super) own: LazyLock<Frontier>,
@@ -135,8 +135,9 @@ impl Subscription {
                 observer.report_unless_remote(seq, Box::new(report.clone()));
             }
         });
+        receiver.report_to(subscription.activity.clone());
         if subscription.is_worker() {
-            receiver.allow_recalls(subscription.activity.clone());
+            receiver.allow_recalls();
         }
         subscription
     }

@@ -81,11 +81,18 @@ impl Schedule {
         self.waiting_jobs().any(|job| job.tag.order < self.limit())
     }
 
-    /// Whether such a job could go to this worker. The jobs of a key that has left it may wait until it has finished.
+    /// Whether such a job needs this worker. The jobs of a key that has left it may wait until it has finished.
+    ///
+    /// A key that another draining worker holds can stay there. Otherwise two workers could wait for each other's keys.
     pub(super) fn has_jobs_for(&self, id: u64) -> bool {
+        let drains = |id| self.workers.iter().any(|it| it.id == id && it.duty == Duty::Draining);
+        let can_stay =
+            |key| self.holders.get(&key).is_some_and(|it| it.worker != id && drains(it.worker));
         let is_own = |key| self.owner_of(key).is_some_and(|owner| self.workers[owner].id == id);
-        self.waiting_jobs()
-            .any(|job| job.tag.order < self.limit() && job.tag.key.is_none_or(is_own))
+        self.waiting_jobs().any(|job| {
+            job.tag.order < self.limit()
+                && job.tag.key.is_none_or(|key| is_own(key) && !can_stay(key))
+        })
     }
 
     /// How many jobs there have been.
