@@ -51,6 +51,7 @@ const UNSAFE: &[&str] = &[
     "src/sync/std.rs",
     "benches/slots.rs",
     "perf/c/src/shell.rs",
+    "perf/src/count/slow_clock.rs",
     "perf/src/scenario/suspended.rs",
     "tests/allocation.rs",
     "tests/allocation/hot.rs",

@@ -28,6 +28,7 @@ pub(crate) fn start() -> Result<()> {
 /// The name tells valgrind to call this in place of the function of `libc.so*`. Nothing else calls it.
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "it replaces a function of libc")]
+// SAFETY: no other symbol has this name.
 #[unsafe(export_name = "_vgr00000ZU_libcZdsoZa_clock_gettime")]
 extern "C" fn clock_gettime(
     clock: libc::clockid_t,
