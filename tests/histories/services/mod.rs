@@ -267,6 +267,10 @@ pub enum Note {
     Closed {
         sub: Sub,
     },
+    /// A `Kept`, which only counts gaps, has ended with some.
+    Missed {
+        sub: Sub,
+    },
     Drained {
         sub: Sub,
         is_whole: bool,

@@ -82,7 +82,13 @@ impl Player {
         let sub = self.sub;
         match self.role.style {
             Style::Plain | Style::Polling { .. } | Style::Greedy => self.read(receiver).await,
-            Style::Kept { .. } => self.supervise(Kept::new(receiver)).await,
+            Style::Kept { .. } => {
+                let kept = Kept::new(receiver);
+                self.supervise(kept.clone()).await;
+                if kept.missed() > 0 {
+                    note(Note::Missed { sub });
+                }
+            }
         }
         note(Note::Closed { sub });
     }

@@ -233,7 +233,8 @@ fn drain(record: &Record<'_>, player: &Player<'_>, is_whole: bool, line: Line) -
     );
 
     let is_late = record.facts.nodes[&node].ending < line || player.closed < line;
-    let has_gap = player.sights.iter().any(|it| matches!(it.what, Seen::Gap(_)));
+    let has_gap =
+        player.has_missed || player.sights.iter().any(|it| matches!(it.what, Seen::Gap(_)));
     let has_report = messages().flat_map(|it| &it.reports).any(|it| it.to == node);
     demand!(
         is_whole

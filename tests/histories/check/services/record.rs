@@ -42,6 +42,8 @@ pub struct Player<'a> {
     pub drained: Line,
     pub dropped: Line,
     pub closed: Line,
+    /// It has counted gaps, which its sights lack.
+    pub has_missed: bool,
     /// Its messages and gaps, in their order.
     pub sights: Vec<Sight<'a>>,
 }
@@ -191,6 +193,7 @@ impl<'a> Record<'a> {
                     drained: NEVER,
                     dropped: NEVER,
                     closed: NEVER,
+                    has_missed: false,
                     sights: Vec::new(),
                 };
                 self.players.insert(sub, player);
@@ -251,6 +254,7 @@ impl<'a> Record<'a> {
                 let sight = Sight { line, from: gap.node.life(), what: Seen::Gap(gap) };
                 self.player(sub).sights.push(sight);
             }
+            Note::Missed { sub } => self.player(sub).has_missed = true,
             Note::Closed { sub } => self.player(sub).closed = line,
             Note::Blocked { .. }
             | Note::Sent { .. }
