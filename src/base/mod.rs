@@ -14,7 +14,12 @@ mod deadlines;
 #[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
 pub(crate) mod http;
 mod log;
-#[cfg(any(feature = "net", feature = "websocket", all(feature = "sp", unix)))]
+#[cfg(any(
+    feature = "jetstream",
+    feature = "net",
+    feature = "websocket",
+    all(feature = "sp", unix)
+))]
 pub(crate) mod tls;
 pub(crate) mod varint;
 

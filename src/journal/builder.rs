@@ -53,7 +53,8 @@ impl<T: Send + 'static> Journal<T> {
     ///
     /// # Errors
     ///
-    /// - [`InUse`](Error::InUse) while another writer has the journal.
+    /// - [`InUse`](Error::InUse) while another writer has the journal; [`Mirrored`](Error::Mirrored) for the copy of
+    ///   a stream.
     /// - Damage in what it reads, or a missing segment, unless the newest snapshot covers it. Nothing is changed then.
     /// - With [`Postcard`](super::Postcard): [`OtherType`](Error::OtherType) or [`NeedsNames`](Error::NeedsNames).
     /// - [`Name`](Error::Name), [`Version`](Error::Version), [`OtherJournal`](Error::OtherJournal), or an error of the
@@ -70,13 +71,24 @@ impl<T: Send + 'static> Journal<T> {
 impl Folder {
     /// See [`Journal::open`].
     pub fn open<T: 'static>(self, schema: &str, codec: impl Codec<T>) -> Result<Builder<T>> {
-        let schema = Schema { name: checked(schema)?, codec: checked(codec.name())? };
-        let messages = MessageType { schema, shape: codec.layout() };
+        self.open_by(schema, codec, Self::recover)
+    }
+
+    /// Checks the type of the messages, and makes a builder of what `recover` returns.
+    pub(super) fn open_by<T: 'static>(
+        self,
+        schema: &str,
+        codec: impl Codec<T>,
+        recover: impl FnOnce(&Self, &MessageType) -> Result<Recovered>,
+    ) -> Result<Builder<T>> {
+        check_name(schema)?;
+        check_name(codec.name())?;
+        let messages = MessageType::of(schema, &codec);
         if messages.shape.as_deref().is_some_and(needs_names) {
             return Err(Error::NeedsNames);
         }
         Ok(Builder {
-            recovered: self.recover(&messages)?,
+            recovered: recover(&self, &messages)?,
             folder: self,
             messages,
             codec: codec.prepared_for_many().map_or_else(|| Arc::new(codec) as _, Arc::from),
@@ -89,9 +101,12 @@ impl Folder {
     }
 }
 
-fn checked(name: &str) -> Result<String> {
-    let name = name.to_owned();
-    if matches!(u8::try_from(name.len()), Ok(1..)) { Ok(name) } else { Err(Error::Name { name }) }
+fn check_name(name: &str) -> Result {
+    if matches!(u8::try_from(name.len()), Ok(1..)) {
+        Ok(())
+    } else {
+        Err(Error::Name { name: name.into() })
+    }
 }
 
 impl<T: Send + 'static> Builder<T> {
@@ -168,7 +183,7 @@ impl<T: Send + 'static> Builder<T> {
     /// - [`OtherSchema`](Error::OtherSchema) if records of another schema follow the newest snapshot. The program could
     ///   not recover, and after its first record the old program could not either.
     /// - [`InUse`](Error::InUse) if the other process of a fork has started the journal.
-    /// - An error of the disk, or if the system refuses a thread.
+    /// - An error of the disk or of the journal's stream, or if the system refuses a thread.
     pub fn start(self, engine: &Engine) -> Result<Journal<T>> {
         self.check(engine)?;
         let Self {
@@ -185,7 +200,13 @@ impl<T: Send + 'static> Builder<T> {
         let Recovered { lock, appender, .. } = recovered;
         let (id, head) = (appender.id(), appender.head());
         let time = TimeSource::after(appender.time().into(), folder.clone());
-        let shared = Arc::new(Shared::new(head, time, ticks));
+        let shared = Arc::new(Shared::new(Some(head), time, Some(ticks)));
+        let upstream = appender.upstream();
+        if let Some(upstream) = &upstream {
+            // An idle writer gets the error when it tries to store this tick.
+            let shared = shared.clone();
+            upstream.on_failure(Box::new(move || shared.request_tick()))?;
+        }
         // No input has these numbers. An earlier journal of this engine may have lost them.
         let passed = inputs.caught_up_to();
         if passed > head.last && inputs.follows_ended_store() {
@@ -202,8 +223,17 @@ impl<T: Send + 'static> Builder<T> {
         };
         let writer = spawn("mainspring-journal", &folder, run)?;
         let process = process::id();
-        let running =
-            Running { folder, id, shared, writer, process, inputs: addresses, closer, folder_lock };
+        let running = Running {
+            folder,
+            id,
+            upstream,
+            shared,
+            writer,
+            process,
+            inputs: addresses,
+            closer,
+            folder_lock,
+        };
         Ok(Journal { running: Arc::new(running), schema: messages.schema, codec })
     }
 

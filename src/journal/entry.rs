@@ -41,6 +41,11 @@ pub struct Schema {
     pub codec: String,
 }
 
+impl Schema {
+    /// The schema of an empty journal that was made for a new stream. Its first writer replaces it.
+    pub(super) const UNSET: Self = Self { name: String::new(), codec: String::new() };
+}
+
 impl fmt::Display for Schema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?} in the codec {:?}", self.name, self.codec)

@@ -7,6 +7,7 @@ use std::{error, fmt, io};
 use rustix::io::Errno;
 
 use super::entry::{RECORD_BYTES_MAX, Schema};
+use super::refusal::Refusal;
 use crate::{Seq, StageEnded};
 
 pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
@@ -151,9 +152,10 @@ pub enum Error {
         /// The segment.
         file: PathBuf,
     },
-    /// The journal no longer has the records that a reader or a copy has got: it was restored, or cut.
+    /// The journal no longer has the records that a reader or a copy has got: it was restored, or cut. Or a folder and
+    /// its stream contradict each other.
     Diverged {
-        /// The segment in which that shows.
+        /// The segment in which that shows, or the folder's file `stream`.
         file: PathBuf,
     },
     /// The type of the messages would read the stored records of its schema as other values.
@@ -174,6 +176,27 @@ pub enum Error {
     NotStored {
         /// The number.
         seq: Seq,
+    },
+    /// A standby has taken over the stream. This writer stores nothing more.
+    Fenced,
+    /// The servers of the stream have not answered for the whole patience. The last block may be stored or not.
+    Unreachable {
+        /// The stream's URL, without user and password.
+        stream: Arc<str>,
+        /// Why the last attempt has failed.
+        cause: String,
+    },
+    /// The folder is a copy of a stream, so only a mirror or the stream's writer may change it.
+    Mirrored {
+        /// The folder.
+        folder: PathBuf,
+    },
+    /// The stream cannot be used.
+    Stream {
+        /// The stream's URL, without user and password. It is empty if the URL is wrong.
+        stream: Arc<str>,
+        /// The cause.
+        reason: Refusal,
     },
 }
 
@@ -276,6 +299,13 @@ impl fmt::Display for Error {
             Self::Replaced { file } => {
                 write!(f, "{file:?} was replaced or truncated under its writer")
             }
+            Self::Diverged { file } if file.extension().is_none() => write!(
+                f,
+                "the folder {:?} and its stream have diverged: one of them has lost records, or has \
+                 other ones. Delete the folder if the stream is right. Otherwise stop all processes, \
+                 and create a new stream from the folder that you choose",
+                file.parent().unwrap_or(file)
+            ),
             Self::Diverged { file } => write!(
                 f,
                 "the history in {file:?} has diverged: a restore, a cut or another writer has \
@@ -298,6 +328,24 @@ impl fmt::Display for Error {
                 f,
                 "message {seq} is not stored: it was refused, or sent before this journal began"
             ),
+            Self::Fenced => {
+                f.write_str("another process has taken over the journal; start again as a standby")
+            }
+            Self::Unreachable { stream, cause } => write!(
+                f,
+                "cannot reach the stream {stream}: {cause}; check that a majority of its servers runs"
+            ),
+            Self::Mirrored { folder } => write!(
+                f,
+                "{folder:?} is a copy of a stream, and changes only through that: let the stream's \
+                 writer append or prune, and replace a damaged copy with a new mirror"
+            ),
+            Self::Stream { stream, reason } if stream.is_empty() => {
+                write!(f, "cannot use the stream: {reason}")
+            }
+            Self::Stream { stream, reason } => {
+                write!(f, "cannot use the stream {stream}: {reason}")
+            }
         }
     }
 }

@@ -105,7 +105,11 @@ impl<T> Journal<T> {
     /// Returns what the journal has written since its start.
     pub fn stats(&self) -> Stats {
         let (_, clock_lead) = self.running.shared.time.lock().read();
-        Stats { clock_lead, ..self.running.shared.stats() }
+        let mut stats = Stats { clock_lead, ..self.running.shared.stats() };
+        if let Some(upstream) = &self.running.upstream {
+            upstream.add_to(&mut stats);
+        }
+        stats
     }
 
     /// Returns a reader of the entries after a sequence number: the stored ones, and then each new one.
@@ -121,7 +125,8 @@ impl<T> Journal<T> {
     {
         // Opening has compared the shapes.
         let expected = MessageType { schema: self.schema.clone(), shape: None };
-        let cursor = Cursor::open(self.running.folder.clone(), Some(expected), seq)?;
+        let mut cursor = Cursor::open(self.running.folder.clone(), Some(expected), seq)?;
+        cursor.trust_segment();
         Reader::new(cursor, self.codec.clone(), Some(self.running.shared.clone()))
     }
 
@@ -137,7 +142,7 @@ impl<T> Journal<T> {
     ///
     /// [`Ahead`](Error::Ahead) if `seq` is above [`last`](Self::last). [`InUse`](Error::InUse) if another writer has
     /// opened the journal since this one was closed. An error of the disk, which leaves the earlier snapshots as they
-    /// are.
+    /// are. An error of the journal's stream, which also ends the journal.
     pub fn save(&self, seq: Seq, state: &[u8]) -> Result {
         self.running.save(seq, state)
     }
@@ -172,7 +177,8 @@ impl<T> Journal<T> {
     ///
     /// Nothing is deleted after [`Unsaved`](Error::Unsaved), if `up_to` is above the newest snapshot, or after
     /// [`DamagedSnapshot`](Error::DamagedSnapshot). [`InUse`](Error::InUse) if another writer has opened the journal
-    /// since this one was closed. An error of the disk.
+    /// since this one was closed. An error of the disk, or of the journal's stream. If only the purge of the stream has
+    /// failed, the journal goes on, and the next call repeats the purge.
     pub fn prune(&self, up_to: Seq) -> Result {
         self.running.prune(up_to)
     }

@@ -4,7 +4,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `entry`, `error`, `stats` | what users are told |
+//! | `entry`, `error`, `refusal`, `stats` | what users are told |
 //! | `raw`, `timers` | the codec for bytes; deadlines as plain data |
 //! | `files/` | the format, the calls of the disk, recovery, snapshots and checks |
 //! | `time`, `threads` | the time of the records; starting a thread |
@@ -12,6 +12,7 @@
 //! | `reader`, `async_reader` | entries from the files, for a thread and for a task |
 //! | `writer` | the thread that merges the inputs, and writes them |
 //! | `running`, `handle`, `builder` | a running journal, and its start |
+//! | `stream/` | the journal in a stream of NATS JetStream: mirrors and standbys |
 //!
 #![cfg_attr(doc, doc = include_str!("../../docs/rustdoc/journal.md"))]
 
@@ -23,9 +24,12 @@ mod files;
 mod handle;
 mod raw;
 mod reader;
+mod refusal;
 mod running;
 mod shared;
 mod stats;
+#[cfg(feature = "jetstream")]
+mod stream;
 mod threads;
 mod time;
 mod timers;
@@ -43,7 +47,14 @@ pub use files::{Disk, DiskFile, Folder};
 pub use handle::Journal;
 pub use raw::Raw;
 pub use reader::Reader;
-pub use stats::Stats;
+pub use refusal::Refusal;
+pub use stats::{Role, Stats};
+#[cfg(feature = "jetstream")]
+#[doc(hidden)] // for tests
+pub use stream::servers;
+#[cfg(feature = "jetstream")]
+#[cfg_attr(docsrs, doc(cfg(feature = "jetstream")))]
+pub use stream::{Mirror, ServerStatus, Stream, StreamStatus};
 pub use timers::Timers;
 
 pub use crate::codec::depth::DEPTH_MAX;

@@ -81,10 +81,7 @@ impl<T: 'static> Reader<T> {
         writer: Option<Arc<Shared>>,
     ) -> Result<Self> {
         let (head, source) = match writer {
-            Some(shared) => {
-                cursor.trust_segment();
-                (shared.head(), Source::Writer(shared))
-            }
+            Some(shared) => (shared.head(), Source::Writer(shared)),
             None => {
                 let watch = Watch::open(&mut cursor)?;
                 (watch.end.head, Source::Files(watch))
@@ -145,7 +142,7 @@ impl<T: 'static> Reader<T> {
     ///
     /// If all is read and that time has come, the journal records a [tick](Record::Tick). Pass
     /// [`Timers::first`](super::Timers::first), and take the due timers at each entry: otherwise each call records
-    /// another tick. A reader from [`open`](Self::open) leaves the ticks to the writer's process.
+    /// another tick. A reader from [`open`](Self::open) or from a mirror leaves the ticks to the writer's process.
     ///
     /// # Blocking
     ///
@@ -330,8 +327,7 @@ impl Folder {
         codec: impl Codec<T>,
         after: Seq,
     ) -> Result<Reader<T>> {
-        let schema = Schema { name: schema.into(), codec: codec.name().into() };
-        let expected = MessageType { schema, shape: codec.layout() };
+        let expected = MessageType::of(schema, &codec);
         Reader::new(Cursor::open(self.clone(), Some(expected), after)?, Arc::new(codec), None)
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::thread::Thread;
 
 use super::error::{Error, Result};
-use super::files::{Folder, Id, Lock};
+use super::files::{Folder, Id, Lock, Upstream};
 use super::shared::{Request, Shared};
 use crate::sync::{Mutex, block_on};
 use crate::{Address, Sender, Seq};
@@ -12,6 +12,7 @@ use crate::{Address, Sender, Seq};
 pub(super) struct Running {
     pub(super) folder: Folder,
     pub(super) id: Id,
+    pub(super) upstream: Option<Arc<dyn Upstream>>,
     pub(super) shared: Arc<Shared>,
     pub(super) writer: Thread,
     /// The process of that thread.
@@ -29,11 +30,13 @@ impl Running {
         if seq > last {
             return Err(Error::Ahead { last });
         }
-        self.with_lock(|| self.folder.save(self.id, seq, state))
+        self.with_lock(|| self.folder.save(self.id, seq, state, self.upstream.as_deref()))
     }
 
     pub(super) fn prune(&self, up_to: Seq) -> Result {
-        self.with_lock(|| self.folder.prune(self.id, up_to, self.shared.head()))
+        self.with_lock(|| {
+            self.folder.prune(self.id, up_to, self.shared.head(), self.upstream.as_deref())
+        })
     }
 
     /// Changes the folder, unless it has another history by now. After a close, takes its lock again for that time.
@@ -45,6 +48,9 @@ impl Running {
         }
         if lock.is_none() {
             self.folder.check_id(self.id)?;
+            if self.upstream.is_none() {
+                self.folder.refuse_mirrored()?;
+            }
         }
         change()
     }

@@ -1,4 +1,5 @@
 //! What the writer shares with the handle and with the readers of its process: how far the disk has got.
+//! A mirror shares the same with its readers.
 //!
 //! Each wait is one future. A thread blocks on it.
 //!
@@ -41,12 +42,15 @@ pub(super) enum Request {
 
 pub(super) struct Shared {
     state: Mutex<State>,
-    ticks: Mutex<Sender<Request>>,
+    /// None in a mirror, which leaves the ticks to the writer.
+    ticks: Option<Mutex<Sender<Request>>>,
     pub(super) time: Mutex<TimeSource>,
 }
 
 struct State {
     head: Head,
+    /// False until a mirror has caught up, and publishes its first head. No number is reached before.
+    has_head: bool,
     /// The numbers that the head passes although their messages are not stored.
     lost: LostRanges,
     stats: Stats,
@@ -61,10 +65,17 @@ struct State {
 }
 
 impl Shared {
-    pub(super) fn new(head: Head, time: TimeSource, ticks: Sender<Request>) -> Self {
+    pub(super) fn new(
+        head: Option<Head>,
+        time: TimeSource,
+        ticks: Option<Sender<Request>>,
+    ) -> Self {
+        let has_head = head.is_some();
+        let head = head.unwrap_or_default();
         let stats = Stats { last: head.last, ..Stats::default() };
         let state = State {
             head,
+            has_head,
             lost: LostRanges::default(),
             stats,
             end: None,
@@ -72,7 +83,7 @@ impl Shared {
             ahead: None,
             plain_blocks: 0,
         };
-        Self { state: Mutex::new(state), ticks: Mutex::new(ticks), time: Mutex::new(time) }
+        Self { state: Mutex::new(state), ticks: ticks.map(Mutex::new), time: Mutex::new(time) }
     }
 
     pub(super) fn head(&self) -> Head {
@@ -120,6 +131,7 @@ impl Shared {
     pub(super) fn publish(&self, head: Head, stats: &Stats) {
         let mut state = self.state.lock();
         state.head = head;
+        state.has_head = true;
         state.stats.clone_from(stats);
         // A single waiter costs no allocation, here or in the map.
         let mut due = SmallVec::<[Waker; 4]>::new();
@@ -146,9 +158,15 @@ impl Shared {
         if time < at {
             return at.duration_since(time).ok().map(|left| left.min(CLOCK_LOOK));
         }
-        // A full lane has ticks already, whose time is still to be read.
-        self.ticks.lock().try_send(Request::Tick).ok();
+        self.request_tick();
         None
+    }
+
+    pub(super) fn request_tick(&self) {
+        if let Some(ticks) = &self.ticks {
+            // A full lane has ticks already, whose time is still to be read.
+            ticks.lock().try_send(Request::Tick).ok();
+        }
     }
 
     /// Waits until the disk has a record behind a number, or the writer has ended.
@@ -214,7 +232,7 @@ impl Future for Reached {
             _ if *fails_if_lost && state.lost.first_around(seq.get()).is_some() => {
                 Err(Error::NotStored { seq: *seq })
             }
-            _ if state.head.last >= *seq => Ok(state.head.last),
+            _ if state.has_head && state.head.last >= *seq => Ok(state.head.last),
             Some(end) => end.clone().and(Err(Error::Closed)),
             None => {
                 if let Some((_, until)) = state.ahead.filter(|(woken, _)| Some(*woken) == *key) {

@@ -6,7 +6,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::Seq;
 
+/// What a process does with its journal.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Role {
+    /// It records.
+    #[default]
+    Writer,
+    /// It follows a stream, and takes over when the writer ends.
+    Standby,
+    /// It only follows a stream.
+    Mirror,
+}
+
 /// A report on a running journal, from [`Journal::stats`](super::Journal::stats). The counts begin at its start.
+///
+/// A mirror has the same report. It counts bytes and syncs, but no records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Stats {
@@ -18,7 +33,7 @@ pub struct Stats {
     pub gaps: u64,
     /// The bytes of the records and of their blocks.
     pub bytes: u64,
-    /// The syncs of blocks. Each has one block.
+    /// The syncs of blocks. Each sync of a writer has one block.
     pub syncs: u64,
     /// The time for writing and syncing all blocks.
     pub sync_time: Duration,
@@ -29,6 +44,29 @@ pub struct Stats {
     /// How far the journal's time is ahead of the system's clock.
     #[serde(default)]
     pub clock_lead: Duration,
+    /// Whether the process writes or follows.
+    #[serde(default)]
+    pub role: Role,
+    /// How many messages of the stream a mirror has not applied yet, as of the servers' last answer.
+    #[serde(default)]
+    pub messages_behind: u64,
+    /// The time since this process has last stored or received a message of the stream. Zero without a stream.
+    #[serde(default)]
+    pub silence: Duration,
+    /// The requests to the stream's servers that have failed.
+    #[serde(default)]
+    pub retries: u64,
+}
+
+impl Stats {
+    /// Counts a sync of so many bytes, whose last record has this number.
+    pub(super) fn count_sync(&mut self, last: Seq, bytes: usize, took: Duration) {
+        self.last = last;
+        self.bytes += bytes as u64;
+        self.syncs += 1;
+        self.sync_time += took;
+        self.sync_time_max = self.sync_time_max.max(took);
+    }
 }
 
 #[cfg(feature = "openmetrics")]
@@ -64,6 +102,10 @@ impl Stats {
             (seconds("journal_sync_max_seconds", "The slowest block."), self.sync_time_max.into()),
             (gauge("journal_failed", "1 after an error."), u64::from(self.has_failed).into()),
             (seconds("journal_clock_lead_seconds", "Ahead of the clock."), self.clock_lead.into()),
+            (gauge("journal_role", "0 writer, 1 standby, 2 mirror."), (self.role as u64).into()),
+            (gauge("journal_messages_behind", "Lag of a mirror."), self.messages_behind.into()),
+            (seconds("journal_silence_seconds", "Since the last message."), self.silence.into()),
+            (counter("journal_retries", "Failed requests to servers."), self.retries.into()),
         ];
         text.truncate(text.strip_suffix(END).map_or(text.len(), str::len));
         for (family, value) in samples {

@@ -104,6 +104,7 @@ impl<T: Send + 'static> Writer<T> {
 
     /// Records the inputs until they end or something fails. Then publishes the end.
     pub(super) fn run(mut self, mut inputs: Merge<Input<T>>) {
+        let upstream = self.appender.as_ref().and_then(Appender::upstream);
         let recording = catch_unwind(AssertUnwindSafe(|| {
             while self.end.is_none() {
                 self.gather(&mut inputs);
@@ -119,6 +120,9 @@ impl<T: Send + 'static> Writer<T> {
         self.declare(&mut inputs);
         if let Some(Err(error)) = self.appender.take().map(Appender::finish) {
             self.fail(error);
+        }
+        if let Some(upstream) = upstream {
+            upstream.release();
         }
 
         let end = self.end.take().unwrap_or(Ok(()));
@@ -277,12 +281,8 @@ impl<T: Send + 'static> Writer<T> {
             return;
         }
 
-        let (stats, took) = (&mut self.stats, now() - began);
-        stats.last = last;
-        stats.bytes += self.block.len() as u64;
-        stats.syncs += 1;
-        stats.sync_time += took;
-        stats.sync_time_max = stats.sync_time_max.max(took);
+        let stats = &mut self.stats;
+        stats.count_sync(last, self.block.len(), now() - began);
         self.block.clear();
         self.unstored -= std::mem::take(&mut self.messages_in_block);
         self.undeclared = Some(stats.last);

@@ -1,4 +1,4 @@
-//! What the TLS of nodes, sockets and WebSockets have in common.
+//! What the TLS of nodes, streams, sockets and WebSockets have in common.
 //!
 //! | file | content |
 //! |---|---|

@@ -6,9 +6,13 @@
 //! No write or sync reports that the file was deleted, replaced or truncated. So the appender checks that after each
 //! sync: by the file's name, and by the last bytes of this block and of the one before.
 
+use std::sync::Arc;
+
 use super::folder::{File, Folder, HeadFile, POLL, Presence, segment_name};
 use super::format::{BlockBuffer, Head, Id, SegmentHeader, Time};
 use super::segment::Position;
+use super::shapes::Shape;
+use super::upstream::{Change, Upstream, commit};
 use crate::journal::entry::Schema;
 use crate::journal::error::{Error, Result};
 
@@ -33,6 +37,9 @@ pub(in crate::journal) struct Appender {
     /// The last bytes before the end.
     witness: Witness,
     head_file: HeadFile,
+    pub(super) upstream: Option<Arc<dyn Upstream>>,
+    /// What the upstream gets with each segment.
+    pub(super) shape: Option<Shape>,
 }
 
 impl Appender {
@@ -45,7 +52,17 @@ impl Appender {
     ) -> Result<Self> {
         let witness = Witness::read(&file, end.offset)?;
         let head_file = folder.reset_head(header.id, end.head_in(&header))?;
-        Ok(Self { folder, header, file, end, size: end.offset, witness, head_file })
+        Ok(Self {
+            folder,
+            header,
+            file,
+            end,
+            size: end.offset,
+            witness,
+            head_file,
+            upstream: None,
+            shape: None,
+        })
     }
 
     /// Takes the lock for this process alone. Fails if the other process of a fork writes, or has written.
@@ -60,6 +77,10 @@ impl Appender {
 
     pub(in crate::journal) fn id(&self) -> Id {
         self.header.id
+    }
+
+    pub(in crate::journal) fn upstream(&self) -> Option<Arc<dyn Upstream>> {
+        self.upstream.clone()
     }
 
     pub(super) fn schema(&self) -> &Schema {
@@ -88,7 +109,7 @@ impl Appender {
         block: &mut BlockBuffer,
         time: Time,
         segment_bytes: u64,
-        synced: impl FnOnce(),
+        synced: impl Fn(),
     ) -> Result {
         if self.end.offset >= segment_bytes && self.has_records() {
             self.roll()?;
@@ -97,19 +118,34 @@ impl Appender {
         let offset = self.end.offset;
         let end = Position { offset: offset + block.len() as u64, last: block.last(), time };
         let bytes = block.seal(offset, time, self.header.seed());
+        let change = Change::Blocks(end.head_in(&self.header), bytes);
+        commit(self.upstream().as_deref(), change, || {
+            self.write(bytes, end, segment_bytes, &synced)
+        })
+    }
+
+    /// Writes sealed blocks that lead to `end`, and syncs them. It writes no zeros ahead beyond `zeros_end`.
+    pub(super) fn write(
+        &mut self,
+        bytes: &[u8],
+        end: Position,
+        zeros_end: u64,
+        synced: impl Fn(),
+    ) -> Result {
+        let offset = self.end.offset;
         let witness = Witness::of(offset, bytes);
         self.file.write(offset, bytes)?;
         if end.offset > self.size {
             self.size = end.offset;
-            if block.len() < SMALL_BLOCK_BYTES {
-                self.write_zeros(segment_bytes.min(end.offset + ZEROS_AHEAD))?;
+            if bytes.len() < SMALL_BLOCK_BYTES {
+                self.write_zeros(zeros_end.min(end.offset + ZEROS_AHEAD))?;
             }
         }
         self.file.sync()?;
         synced();
 
         self.check_segment(end.offset, [self.witness, witness])?;
-        let is_new_second = time.second() != self.end.time.second();
+        let is_new_second = end.time.second() != self.end.time.second();
         (self.end, self.witness) = (end, witness);
         self.head_file.write(self.head())?;
         // No record depends on the head, so it is not worth a call for each block.
@@ -140,7 +176,7 @@ impl Appender {
     /// Begins the next segment. Without a free descriptor, this one grows for as long as its offsets last.
     fn roll(&mut self) -> Result {
         loop {
-            match self.begin_segment(self.header.schema.clone()) {
+            match self.begin_segment(self.header.schema.clone(), || Ok(())) {
                 Err(error) if error.lacks_descriptors() => {}
                 result => return result,
             }
@@ -166,12 +202,23 @@ impl Appender {
     }
 
     /// Begins a segment after the last record. It replaces the current one if that has no record.
-    pub(super) fn begin_segment(&mut self, schema: Schema) -> Result {
+    ///
+    /// `write_shapes` runs after the upstream has the segment, and before a reader can find it.
+    pub(super) fn begin_segment(
+        &mut self,
+        schema: Schema,
+        write_shapes: impl Fn() -> Result,
+    ) -> Result {
         self.check_segment(self.end.offset, [self.witness; 2])?;
         let Position { last, time, .. } = self.end;
         let header = SegmentHeader { id: self.header.id, after: last, time, schema };
-        self.file = create_segment(&self.folder, &header)?;
-        self.end = Position::first_of(&header);
+        let file = prepare_segment(&self.folder, &header)?;
+        let end = Position::first_of(&header);
+        let bytes = Shape::behind(&header, self.shape.as_ref());
+        let change = Change::Segment(end.head_in(&header), &bytes);
+        self.folder.commit_file(self.upstream.as_deref(), change, &file, write_shapes)?;
+
+        (self.file, self.end) = (file, end);
         self.witness = Witness::of(0, &header.encode());
         (self.header, self.size) = (header, self.end.offset);
 
@@ -189,8 +236,13 @@ impl Appender {
     }
 }
 
+fn prepare_segment(folder: &Folder, header: &SegmentHeader) -> Result<File> {
+    folder.prepare(&segment_name(header.after), |file| file.write(0, &header.encode()))
+}
+
 pub(super) fn create_segment(folder: &Folder, header: &SegmentHeader) -> Result<File> {
-    folder.create(&segment_name(header.after), |file| file.write(0, &header.encode()))
+    let file = prepare_segment(folder, header)?;
+    folder.publish(&file.name).map(|()| file)
 }
 
 /// Some bytes of a segment, among them the last one that is not zero.

@@ -25,6 +25,8 @@ pub(in crate::journal) struct Cursor {
     expected: Option<MessageType>,
     /// Whether a writer can still replace the segment, as one with another schema does while that is empty.
     is_replaceable: bool,
+    /// Whether the comparison with the expected type waits for the next record.
+    is_unchecked: bool,
     /// The number of the last record that was returned, or the one after which the reader has begun.
     returned: Seq,
     /// The number of the last record that was returned or passed over.
@@ -62,11 +64,39 @@ impl Cursor {
             segment,
             expected,
             is_replaceable: true,
+            is_unchecked: false,
             returned: after,
             passed,
             records: 0..0,
             time,
         })
+    }
+
+    /// Opens the folder of a mirror. At the head, any type will do until a record comes: the next writer may have it.
+    #[cfg(feature = "jetstream")]
+    pub(in crate::journal) fn open_mirrored(
+        folder: Folder,
+        expected: MessageType,
+        after: Seq,
+        head: &Head,
+    ) -> Result<Self> {
+        let mut cursor = Self {
+            expected: Some(expected),
+            is_unchecked: true,
+            ..Self::open(folder, None, after)?
+        };
+        if after < head.last {
+            cursor.check(head)?;
+        }
+        Ok(cursor)
+    }
+
+    /// Opens the cursor again, and compares the expected type with that of the next record.
+    fn check(&mut self, head: &Head) -> Result {
+        let mut checked = Self::open(self.folder.clone(), self.expected.clone(), self.returned)?;
+        checked.begin(head)?;
+        *self = checked;
+        Ok(())
     }
 
     /// The writer of this process has begun its segment, and replaces none.
@@ -163,6 +193,12 @@ impl Cursor {
 
     /// Reads the next block that has records to return. The head lies beyond what was returned.
     pub(in crate::journal) fn read_block(&mut self, head: &Head) -> Result {
+        if self.is_unchecked {
+            self.check(head)?;
+            if self.has_block() {
+                return Ok(());
+            }
+        }
         if self.is_replaceable && self.segment.is_at_start() {
             self.open_segment(self.segment.header.after)?;
         }
@@ -258,7 +294,7 @@ impl Cursor {
 fn check_schema(segment: &Segment, expected: Option<&MessageType>, after: Seq) -> Result {
     let found = &segment.header.schema;
     match expected.map(|it| &it.schema) {
-        Some(expected) if expected != found => Err(Error::OtherSchema {
+        Some(expected) if expected != found && *found != Schema::UNSET => Err(Error::OtherSchema {
             expected: expected.clone().into(),
             found: found.clone().into(),
             after,

@@ -172,7 +172,7 @@ impl Folder {
         }
     }
 
-    pub(super) fn in_use(&self) -> Error {
+    pub(in crate::journal) fn in_use(&self) -> Error {
         Error::InUse { folder: self.path().into() }
     }
 
@@ -238,16 +238,25 @@ impl Folder {
 
     /// Writes and syncs a file under its temporary name.
     pub(super) fn prepare(&self, name: &str, fill: impl FnOnce(&File) -> Result) -> Result<File> {
-        let temporary = format!("{name}{TEMPORARY}");
-        self.remove(&temporary)?;
-        let file = self.disk.create(&temporary).map_err(self.failed_at("create", &temporary))?;
-        let file = self.named(name, file);
+        let file = self.create_temporary(name)?;
         if let Err(error) = fill(&file).and_then(|()| file.sync()) {
-            // The disk may need the space. If this fails, too, the next recovery removes the file.
-            self.remove(&temporary).ok();
+            self.discard(name);
             return Err(error);
         }
         Ok(file)
+    }
+
+    /// Creates an empty file under its temporary name.
+    pub(super) fn create_temporary(&self, name: &str) -> Result<File> {
+        let temporary = format!("{name}{TEMPORARY}");
+        self.remove(&temporary)?;
+        let file = self.disk.create(&temporary).map_err(self.failed_at("create", &temporary))?;
+        Ok(self.named(name, file))
+    }
+
+    /// Removes a temporary file, since the disk may need the space. If that fails, the next recovery removes it.
+    pub(super) fn discard(&self, name: &str) {
+        self.remove(&format!("{name}{TEMPORARY}")).ok();
     }
 
     /// Gives a [prepared](Self::prepare) file its name, durably.
@@ -321,7 +330,7 @@ fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 }
 
 /// An open file, whose errors have its name.
-pub(super) struct File {
+pub(in crate::journal) struct File {
     pub(super) name: String,
     pub(super) path: PathBuf,
     file: Box<dyn DiskFile>,
@@ -332,12 +341,12 @@ impl File {
         move |error| Error::of_call(action, self.path.clone(), error)
     }
 
-    pub(super) fn size(&self) -> Result<u64> {
+    pub(in crate::journal) fn size(&self) -> Result<u64> {
         self.file.size().map_err(self.failed("read"))
     }
 
     /// Fills the buffer, unless the file ends before. Returns how many bytes it has read.
-    pub(super) fn read(&self, offset: u64, buffer: &mut [u8]) -> Result<usize> {
+    pub(in crate::journal) fn read(&self, offset: u64, buffer: &mut [u8]) -> Result<usize> {
         self.file.read(offset, buffer).map_err(self.failed("read"))
     }
 

@@ -12,7 +12,8 @@ use crate::journal::entry::{RECORD_BYTES_MAX, Record, Schema};
 const SEGMENT_MAGIC: [u8; 8] = *b"MSPR-LOG";
 pub(super) const SNAPSHOT_MAGIC: [u8; 8] = *b"MSPR-SNP";
 pub(super) const SHAPE_MAGIC: [u8; 8] = *b"MSPR-SHP";
-const VERSION: u32 = 1;
+pub(super) const STREAM_MAGIC: [u8; 8] = *b"MSPR-STR";
+pub(super) const VERSION: u32 = 1;
 pub(super) const SUM_BYTES: usize = 4;
 
 /// The kinds of records, in the two lowest bits of a length.
@@ -34,10 +35,15 @@ pub(in crate::journal) struct Id(pub(super) u64);
 pub(super) struct Seed(u32);
 
 impl Seed {
-    const NONE: Self = Self(0);
+    pub(super) const NONE: Self = Self(0);
 
     fn of(id: Id) -> Self {
         Self(Self::NONE.sum(&id.0.to_le_bytes()))
+    }
+
+    /// Returns the seed for the blocks of a segment.
+    pub(super) fn of_segment(id: Id, after: Seq) -> Self {
+        Self(Self::of(id).sum(&after.get().to_le_bytes()))
     }
 
     fn sum(self, bytes: &[u8]) -> u32 {
@@ -47,13 +53,13 @@ impl Seed {
     }
 
     /// Appends the sum of the bytes to them.
-    fn seal(self, mut bytes: Vec<u8>) -> Vec<u8> {
+    pub(super) fn seal(self, mut bytes: Vec<u8>) -> Vec<u8> {
         bytes.extend(self.sum(&bytes).to_le_bytes());
         bytes
     }
 
     /// Returns the bytes before their sum, if that is right.
-    fn unseal(self, bytes: &[u8]) -> Option<&[u8]> {
+    pub(super) fn unseal(self, bytes: &[u8]) -> Option<&[u8]> {
         let (bytes, sum) = bytes.split_last_chunk()?;
         (self.sum(bytes) == u32::from_le_bytes(*sum)).then_some(bytes)
     }
@@ -83,18 +89,18 @@ impl From<Time> for SystemTime {
 }
 
 /// Takes fields from the front of some bytes.
-struct Fields<'a>(&'a [u8]);
+pub(super) struct Fields<'a>(pub(super) &'a [u8]);
 
 impl Fields<'_> {
     fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
         self.0.split_off(..N)?.try_into().ok()
     }
 
-    fn u32(&mut self) -> Option<u32> {
+    pub(super) fn u32(&mut self) -> Option<u32> {
         self.array().map(u32::from_le_bytes)
     }
 
-    fn u64(&mut self) -> Option<u64> {
+    pub(super) fn u64(&mut self) -> Option<u64> {
         self.array().map(u64::from_le_bytes)
     }
 
@@ -104,7 +110,7 @@ impl Fields<'_> {
     }
 
     /// Takes the beginning of a file.
-    fn magic(&mut self, magic: [u8; 8]) -> Result<(), Unreadable> {
+    pub(super) fn magic(&mut self, magic: [u8; 8]) -> Result<(), Unreadable> {
         match (self.array(), self.u32()) {
             (Some(found), Some(VERSION)) if found == magic => Ok(()),
             (Some(found), Some(version)) if found == magic => Err(Unreadable::Version(version)),
@@ -140,7 +146,7 @@ impl SegmentHeader {
     }
 
     pub(super) fn seed(&self) -> Seed {
-        Seed(Seed::of(self.id).sum(&self.after.get().to_le_bytes()))
+        Seed::of_segment(self.id, self.after)
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -344,10 +350,10 @@ impl Contents {
 }
 
 /// How far a journal is synced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::journal) struct Head {
     /// The name of the last segment.
-    pub(super) segment: Seq,
+    pub(in crate::journal) segment: Seq,
     /// Where its last synced block ends.
     pub(super) offset: u64,
     pub(in crate::journal) last: Seq,

@@ -28,15 +28,20 @@ impl Framed {
     }
 
     pub(super) fn write(self, folder: &Folder, id: Id, content: &[u8]) -> Result {
+        self.prepare(folder, id, content)?;
+        folder.publish(&self.name())
+    }
+
+    /// Writes the file under its temporary name.
+    pub(super) fn prepare(self, folder: &Folder, id: Id, content: &[u8]) -> Result<File> {
         let (front, mut sum) = (self.frame().encode(), Sum::new(id));
         sum.add(&front);
         sum.add(content);
-        folder.create(&self.name(), |file| {
+        folder.prepare(&self.name(), |file| {
             file.write(0, &front)?;
             file.write(front.len() as u64, content)?;
             file.write((front.len() + content.len()) as u64, &sum.encode())
-        })?;
-        Ok(())
+        })
     }
 
     /// Returns the content. None if the file does not exist.

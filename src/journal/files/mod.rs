@@ -6,10 +6,12 @@
 //!   N.snapshot   the program's state as of number N
 //!   N.shape      the shape of the type of the records after number N
 //!   lock         held by the writer
+//!   stream       only in the copy of a stream: how far that is applied
 //! ```
 //!
 //! **Only one block is ever unsynced.** The writer syncs each block before it writes the next, and so does recovery. So
-//! a bad block is either the torn last one, which no caller was told of, or damage.
+//! a bad block is either the torn last one, which no caller was told of, or damage. Only a mirror syncs many blocks
+//! at once, since its stream has them all.
 //!
 //! In reading order:
 //!
@@ -22,10 +24,12 @@
 //! | `segment` | reading the blocks of one segment |
 //! | `cursor` | reading the records of all segments, up to the head |
 //! | `watch` | the head, for readers without a writer |
+//! | `upstream` | the stream that gets each change first, as the files see it |
 //! | `appender` | writing blocks and segments |
 //! | `recovery` | telling a torn tail from damage, and opening for writing |
 //! | `snapshots` | saving, loading and pruning |
 //! | `tools/` | checking, repairing and copying a whole journal |
+//! | `mirrored/` | a folder as the copy of a stream |
 
 mod appender;
 mod cursor;
@@ -33,11 +37,14 @@ mod disk;
 mod folder;
 mod format;
 mod framed;
+#[cfg(feature = "jetstream")]
+pub(super) mod mirrored;
 mod recovery;
 mod segment;
 mod shapes;
 mod snapshots;
 mod tools;
+mod upstream;
 mod watch;
 
 pub(super) use appender::Appender;
@@ -50,4 +57,7 @@ pub(super) use recovery::Recovered;
 pub(super) use shapes::MessageType;
 pub use snapshots::{latest_snapshot, prune};
 pub use tools::{Copied, Cut, Repair, Report, SegmentReport, check, copy, cut};
+#[cfg(feature = "jetstream")]
+pub(super) use upstream::Change;
+pub(super) use upstream::Upstream;
 pub(super) use watch::Watch;

@@ -7,12 +7,15 @@
 //! 3. Otherwise it is a *torn tail*. Cut it.
 //! 4. Unless the head covers the last good block, write that again, and sync it. After a failed sync, it may exist only
 //!    in the page cache, marked as clean. Sync the names, which may be unsynced too. Then write the head.
+//!
+//! In the copy of a stream, all blocks beyond the head can be unsynced. So a later block proves nothing there, and step
+//! 4 writes all of them again.
 
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 
 use super::appender::{Appender, create_segment};
-use super::folder::{Folder, Listing, Lock, segment_name, shape_name, snapshot_name};
+use super::folder::{File, Folder, Listing, Lock, segment_name, shape_name, snapshot_name};
 use super::format::{Head, Id, SegmentHeader, Time};
 use super::framed::Framed;
 use super::segment::{Position, Rest, Segment};
@@ -22,10 +25,16 @@ use crate::base::log;
 use crate::journal::entry::Schema;
 use crate::journal::error::{Error, Result, damage_apart};
 
+/// Returns a number that no other process draws. The keys of the standard library's hasher come from the system.
+pub(in crate::journal) fn random() -> u64 {
+    RandomState::new().hash_one(())
+}
+
 /// A journal that is ready for its next block.
 pub(in crate::journal) struct Recovered {
-    pub(in crate::journal) lock: Lock,
+    /// It is dropped before the lock, since its upstream writes to the folder.
     pub(in crate::journal) appender: Appender,
+    pub(in crate::journal) lock: Lock,
     /// The schema of the last record. A start that has recorded nothing does not count.
     pub(in crate::journal) schema: Schema,
     listing: Listing,
@@ -42,15 +51,26 @@ impl Recovered {
     pub(in crate::journal) fn begin(&mut self, folder: &Folder, messages: &MessageType) -> Result {
         let appender = &mut self.appender;
         appender.claim()?;
-        let last = appender.head().last;
-        folder.remove_unused_shapes(&self.listing, last)?;
-        if self.has_new_shape {
-            messages.store(folder, appender.id(), last)?;
+        let (id, last) = (appender.id(), appender.head().last);
+        let new_shape = || self.has_new_shape.then(|| messages.shape_after(last));
+        let write_shapes = || {
+            folder.remove_unused_shapes(&self.listing, last)?;
+            new_shape().map_or(Ok(()), |shape| shape.write(folder, id))
+        };
+
+        let mut needs_segment =
+            *appender.schema() != messages.schema || self.has_new_shape && appender.has_records();
+        if appender.upstream.is_some() {
+            // Mirrors learn of shapes only with a segment.
+            needs_segment |= self.has_new_shape || self.listing.shapes.last() >= Some(&last);
+            let stored = folder.shape_of(id, &self.listing, last)?;
+            appender.shape = new_shape().or(stored);
         }
-        if *appender.schema() != messages.schema || self.has_new_shape && appender.has_records() {
-            appender.begin_segment(messages.schema.clone())?;
+        if needs_segment {
+            appender.begin_segment(messages.schema.clone(), write_shapes)
+        } else {
+            write_shapes()
         }
-        Ok(())
     }
 }
 
@@ -66,23 +86,28 @@ impl Folder {
     /// Opens the journal for writing. If there is none, creates one with this schema.
     pub(in crate::journal) fn recover(&self, messages: &MessageType) -> Result<Recovered> {
         self.make()?;
-        let lock = self.lock()?;
+        let lock = self.lock();
+        let lock = self.refuse_mirrored().and(lock)?;
         self.sync_parents()?;
+        self.recover_locked(lock, messages)
+    }
+
+    pub(super) fn recover_locked(&self, lock: Lock, messages: &MessageType) -> Result<Recovered> {
         let listing = self.list()?;
         let (appender, schema) = if listing.is_empty() {
             (self.create_journal(&messages.schema)?, messages.schema.clone())
         } else {
             self.reopen(&listing)?
         };
+        let schema = if schema == Schema::UNSET { messages.schema.clone() } else { schema };
         self.remove_temporary(&listing)?;
         let has_new_shape =
             messages.compare_all(self, appender.id(), &listing, appender.head().last)?;
         Ok(Recovered { lock, appender, schema, listing, has_new_shape })
     }
 
-    fn create_journal(&self, schema: &Schema) -> Result<Appender> {
-        // The keys of the standard library's hasher are random numbers from the system.
-        let id = Id(RandomState::new().hash_one(()));
+    pub(super) fn create_journal(&self, schema: &Schema) -> Result<Appender> {
+        let id = Id(random());
         let header =
             SegmentHeader { id, after: Seq::ZERO, time: Time::default(), schema: schema.clone() };
         let (file, end) = (create_segment(self, &header)?, Position::first_of(&header));
@@ -90,7 +115,7 @@ impl Folder {
     }
 
     /// Also returns the schema of the last record.
-    fn reopen(&self, listing: &Listing) -> Result<(Appender, Schema)> {
+    pub(super) fn reopen(&self, listing: &Listing) -> Result<(Appender, Schema)> {
         let Chain { last: mut segment, before_last, hole } = self.follow_chain(listing)?;
         segment.read_blocks(u64::MAX)?;
         self.pass_covered_damage(&mut segment, hole, listing)?;
@@ -102,7 +127,11 @@ impl Folder {
             log!(WARN, file = segment.file().path.display(), bytes = rest.written; "a torn tail is cut");
         }
         if head.is_none_or(|head| head.last < segment.position.last) {
-            self.write_last_block_again(&segment)?;
+            if self.is_mirrored(listing)? {
+                self.write_blocks_again(&mut segment, head)?;
+            } else {
+                self.write_last_block_again(&segment)?;
+            }
         }
         self.sync_older_files(listing)?;
         let before = before_last.filter(|_| segment.is_at_start());
@@ -183,7 +212,8 @@ impl Folder {
         }
         let synced = head.map(|head| head.last).max(listing.snapshots.last().copied());
         let rest = segment.read_rest()?;
-        if synced > Some(last) || rest.has_later_block { Err(segment.damaged()) } else { Ok(rest) }
+        let is_followed = rest.has_later_block && !self.is_mirrored(listing)?;
+        if synced > Some(last) || is_followed { Err(segment.damaged()) } else { Ok(rest) }
     }
 
     pub(super) fn write_last_block_again(&self, segment: &Segment) -> Result {
@@ -192,12 +222,23 @@ impl Folder {
         let mut block = vec![0; (segment.position.offset - start) as usize];
         file.read(start, &mut block)?;
         if !segment.is_last_block(&block) {
-            // The cache has dropped pages that never reached the disk. The next attempt finds a torn tail.
-            let changed = io::Error::other("its last block has changed meanwhile");
-            return Err(Error::of_call("recover", file.path, changed));
+            return Err(changed_meanwhile(file));
         }
         file.write(start, &block)?;
         file.sync()
+    }
+
+    /// Writes all good blocks beyond the head again.
+    fn write_blocks_again(&self, segment: &mut Segment, head: Option<Head>) -> Result {
+        let (header, end) = (segment.header.clone(), segment.position.offset);
+        let mut start = Position::first_of(&header);
+        if let Some(head) = head.filter(|head| head.last > header.after) {
+            (start.offset, start.last) = (head.offset, head.last);
+        }
+        let file = self.open_to_write(&segment_name(header.after))?;
+        segment.move_to(start);
+        segment.copy_blocks(end, &file, &header, start.offset)?;
+        if segment.position.offset == end { file.sync() } else { Err(changed_meanwhile(file)) }
     }
 
     /// Makes the position of a segment the durable end of the journal. Its blocks are synced.
@@ -211,4 +252,9 @@ impl Folder {
         self.sync_names()?;
         Appender::new(self.clone(), segment.header, file, segment.position)
     }
+}
+
+/// The cache has dropped pages that never reached the disk. The next attempt finds a torn tail.
+fn changed_meanwhile(file: File) -> Error {
+    Error::of_call("recover", file.path, io::Error::other("its last block has changed meanwhile"))
 }

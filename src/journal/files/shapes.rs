@@ -4,10 +4,11 @@
 //! reader has to look for a new shape only when it enters a segment. A shape without a record behind it binds nothing.
 
 use super::folder::{Folder, Listing, shape_name};
-use super::format::Id;
+use super::format::{Id, SegmentHeader};
 use super::framed::Framed;
 use crate::Seq;
 use crate::codec::compact::layout_conflict;
+use crate::codec::named::Codec;
 use crate::journal::entry::Schema;
 use crate::journal::error::{Error, Result};
 
@@ -19,7 +20,34 @@ pub(in crate::journal) struct MessageType {
     pub(in crate::journal) shape: Option<String>,
 }
 
+/// The content of `N.shape`, with its N.
+pub(super) struct Shape {
+    pub(super) after: Seq,
+    pub(super) content: Vec<u8>,
+}
+
+impl Shape {
+    /// Returns a segment's header for a stream. Each one has the shape, since a new mirror may begin there.
+    pub(super) fn behind(header: &SegmentHeader, shape: Option<&Self>) -> Vec<u8> {
+        let mut bytes = header.encode();
+        if let Some(shape) = shape {
+            bytes.extend(shape.after.get().to_le_bytes());
+            bytes.extend(&shape.content);
+        }
+        bytes
+    }
+
+    pub(super) fn write(&self, folder: &Folder, id: Id) -> Result {
+        Framed::Shape(self.after).write(folder, id, &self.content)
+    }
+}
+
 impl MessageType {
+    pub(in crate::journal) fn of<T>(schema: &str, codec: &impl Codec<T>) -> Self {
+        let schema = Schema { name: schema.into(), codec: codec.name().into() };
+        Self { schema, shape: codec.layout() }
+    }
+
     /// Returns what stands in front of the shape in its file.
     fn prefix(&self) -> Vec<u8> {
         [&[self.schema.name.len() as u8], self.schema.name.as_bytes()].concat()
@@ -54,14 +82,22 @@ impl MessageType {
         Ok(self.shape.is_some() && !is_stored)
     }
 
-    /// Stores the shape for the records after a number.
-    pub(super) fn store(&self, folder: &Folder, id: Id, after: Seq) -> Result {
+    /// Returns the shape for the records after a number.
+    pub(super) fn shape_after(&self, after: Seq) -> Shape {
         let shape = self.shape.as_deref().unwrap_or_default();
-        Framed::Shape(after).write(folder, id, &[&self.prefix(), shape.as_bytes()].concat())
+        Shape { after, content: [&self.prefix(), shape.as_bytes()].concat() }
     }
 }
 
 impl Folder {
+    /// Reads the shape that applies to the record with this number.
+    pub(super) fn shape_of(&self, id: Id, listing: &Listing, seq: Seq) -> Result<Option<Shape>> {
+        let Some(&after) = listing.shapes.iter().rfind(|after| **after < seq) else {
+            return Ok(None);
+        };
+        Ok(Framed::Shape(after).read(self, id)?.map(|content| Shape { after, content }))
+    }
+
     /// Removes the shapes that have no record, in a journal that ends at `last`.
     pub(super) fn remove_unused_shapes(&self, listing: &Listing, last: Seq) -> Result {
         for &after in listing.shapes.iter().filter(|after| **after >= last) {

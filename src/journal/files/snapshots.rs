@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use super::folder::{Folder, segment_name, snapshot_name};
 use super::format::{Head, Id};
 use super::framed::Framed;
+use super::upstream::{Change, Upstream, commit};
 use crate::Seq;
 use crate::journal::error::{Error, Result};
 
@@ -29,11 +30,11 @@ pub fn latest_snapshot(folder: impl AsRef<Path>) -> Result<Option<(Seq, Vec<u8>)
 ///
 /// [`NoJournal`](Error::NoJournal), or [`InUse`](Error::InUse) while a writer runs. [`Unsaved`](Error::Unsaved) if
 /// there is no snapshot, or `up_to` is above the newest one, and [`DamagedSnapshot`](Error::DamagedSnapshot). An error
-/// of the disk.
+/// of the disk. [`Mirrored`](Error::Mirrored) for the copy of a stream.
 pub fn prune(folder: impl AsRef<Path>, up_to: Option<Seq>) -> Result<Vec<(PathBuf, u64)>> {
     let folder = Folder::at(folder.as_ref())?;
     folder.list_journal()?;
-    let _lock = folder.lock_alone()?;
+    let _lock = folder.lock_plain()?;
     let (listing, last) = (folder.list()?, folder.open_last_segment()?.header);
     let newest = listing.snapshots.last().copied();
     let mut names = match up_to.or(newest) {
@@ -69,6 +70,11 @@ impl Folder {
         Ok(None)
     }
 
+    #[cfg(feature = "jetstream")]
+    pub(in crate::journal) fn has_snapshot_from(&self, seq: Seq) -> Result<bool> {
+        Ok(self.list()?.snapshots.last() >= Some(&seq))
+    }
+
     /// Fails if another journal has taken the place of this one.
     pub(in crate::journal) fn check_id(&self, id: Id) -> Result {
         let last = self.open_last_segment()?;
@@ -79,15 +85,32 @@ impl Folder {
         }
     }
 
-    pub(in crate::journal) fn save(&self, id: Id, seq: Seq, state: &[u8]) -> Result {
-        Framed::Snapshot(seq).write(self, id, state)
+    pub(in crate::journal) fn save(
+        &self,
+        id: Id,
+        seq: Seq,
+        state: &[u8],
+        upstream: Option<&dyn Upstream>,
+    ) -> Result {
+        let file = Framed::Snapshot(seq).prepare(self, id, state)?;
+        self.commit_file(upstream, Change::Snapshot(seq, &file), &file, || Ok(()))
     }
 
     /// Deletes the snapshots below a number, and the segments that end at or before it.
     ///
     /// The segment of the published head stays. The file `head` may name it after a loss of power.
-    pub(in crate::journal) fn prune(&self, id: Id, up_to: Seq, head: Head) -> Result {
-        self.remove_in_order(&self.covered_files(id, up_to, head.segment)?)
+    pub(in crate::journal) fn prune(
+        &self,
+        id: Id,
+        up_to: Seq,
+        head: Head,
+        upstream: Option<&dyn Upstream>,
+    ) -> Result {
+        let names = self.covered_files(id, up_to, head.segment)?;
+        // No block has to wait for the deletions. What a crash leaves of them goes with the next prune.
+        commit(upstream, Change::Prune(up_to), || Ok(()))?;
+        self.remove_in_order(&names)?;
+        upstream.map_or(Ok(()), |upstream| upstream.purge(up_to))
     }
 
     /// Returns the files that a prune may delete, in front of the segment `kept`.
@@ -117,7 +140,7 @@ impl Folder {
         Ok(names)
     }
 
-    fn remove_in_order(&self, names: &[String]) -> Result {
+    pub(super) fn remove_in_order(&self, names: &[String]) -> Result {
         for name in names {
             self.remove(name)?;
             // A crash could otherwise keep a segment, and lose a later one.

@@ -122,7 +122,7 @@ impl Folder {
         }
 
         let start = segment.position;
-        let found = read_to_end(&mut segment, u64::MAX, stated)?;
+        let found = read_to_end(self, &mut segment, u64::MAX, stated)?;
         let moved = || self.read_head(id).map(|head| head.filter(|_| head != stated));
         if let Some(head) = stated {
             if found.head.last <= head.last && found.damage.is_none() {
@@ -140,17 +140,23 @@ impl Folder {
             return stated.map(End::from).ok_or_else(|| self.damaged_head());
         }
         segment.move_to(start);
-        let synced = read_to_end(&mut segment, found.head.offset, stated)?;
+        let synced = read_to_end(self, &mut segment, found.head.offset, stated)?;
         Ok(moved()?.map_or(synced, End::from))
     }
 }
 
 /// Reads the last segment, up to `limit`.
-fn read_to_end(segment: &mut Segment, limit: u64, stated: Option<Head>) -> Result<End> {
+fn read_to_end(
+    folder: &Folder,
+    segment: &mut Segment,
+    limit: u64,
+    stated: Option<Head>,
+) -> Result<End> {
     segment.read_blocks(limit)?;
     let rest = segment.read_rest()?;
     // The segments of an archive were whole, so a part of a block is no torn tail there.
     let is_damaged = rest.has_later_block || stated.is_none() && rest.written > 0;
+    let is_damaged = is_damaged && !folder.is_mirrored(&folder.list()?)?;
     let head = segment.position.head_in(&segment.header);
     Ok(End { head, damage: is_damaged.then(|| segment.damaged()) })
 }

@@ -50,7 +50,8 @@ pub struct Copied {
 ///
 /// - [`NoJournal`](Error::NoJournal), or damage in the part that is to be copied, also if a snapshot covers it.
 /// - Damage in the copy. After a cut of the copy, the call can be repeated.
-/// - [`InUse`](Error::InUse) while a writer or another call has `to`.
+/// - [`InUse`](Error::InUse) while a writer or another call has `to`, and [`Mirrored`](Error::Mirrored) if that is
+///   the copy of a stream.
 /// - [`OtherJournal`](Error::OtherJournal) or [`Diverged`](Error::Diverged) if `to` has records that `from` never had,
 ///   or has lost. Nothing is overwritten.
 /// - [`Pruned`](Error::Pruned) if the copy would lack records that no snapshot covers.
@@ -82,7 +83,7 @@ impl Folder {
         let mut listing = self.list_journal()?;
         let id = self.open_last_segment()?.header.id;
         to.make()?;
-        let _lock = to.lock_alone()?;
+        let _lock = to.lock_plain()?;
         to.sync_parents()?;
 
         let mut attempts = 1..ATTEMPTS_MAX;

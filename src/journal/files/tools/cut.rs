@@ -37,7 +37,7 @@ pub struct Cut {
 ///
 /// [`InUse`](Error::InUse) while a writer runs, and the errors of the check. The damage itself, and nothing is changed,
 /// if there are snapshots, but the segments begin behind them or none is readable. After an error of the disk, the call
-/// can be repeated.
+/// can be repeated. [`Mirrored`](Error::Mirrored) for the copy of a stream.
 pub fn cut(folder: impl AsRef<Path>, mut progress: impl FnMut(u64, u64)) -> Result<Cut> {
     Folder::at(folder.as_ref())?.cut(&mut progress)
 }
@@ -46,7 +46,7 @@ impl Folder {
     /// See [`cut`].
     pub fn cut(&self, progress: &mut dyn FnMut(u64, u64)) -> Result<Cut> {
         self.list_journal()?;
-        let _lock = self.lock_alone()?;
+        let _lock = self.lock_plain()?;
         self.cut_locked(progress)
     }
 

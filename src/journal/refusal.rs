@@ -1,0 +1,87 @@
+//! Why a stream cannot be used, and what helps.
+
+use std::fmt;
+use std::path::PathBuf;
+
+/// The reason of [`Error::Stream`](super::Error::Stream). Each one lasts until an operator mends it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Refusal {
+    /// The URL is wrong, in the way that the text names.
+    Url(&'static str),
+    /// The stream does not exist.
+    Missing,
+    /// The stream was deleted, and another one has its name.
+    Recreated,
+    /// The stream that was to be created exists.
+    Exists,
+    /// The upload that creates the stream has stopped before its end.
+    Unfinished,
+    /// Another program has purged the stream, or has written to it.
+    Altered,
+    /// The stream, its account or a server has no space. The text is the server's.
+    Full(String),
+    /// A setting of the stream or of a server does not fit. The text names it.
+    Setting(String),
+    /// A server has this version, which is older than 2.15.
+    OldServer(String),
+    /// The servers refuse the user or the password.
+    Login,
+    /// The user lacks a permission. The text is the server's.
+    Permission(String),
+    /// TLS has failed, for this cause.
+    Tls(String),
+    /// This folder has another journal than the stream.
+    ForeignFolder(PathBuf),
+    /// A message has this version of the format, which this release does not know.
+    Version(u8),
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Url(fault) => {
+                write!(f, "its URL {fault}; write it as nats://HOST[:PORT][,HOST[:PORT]...]/NAME")
+            }
+            Self::Missing => f.write_str(
+                "it does not exist; check its name, or create it from the newest folder with \
+                 `mainspring journal create`",
+            ),
+            Self::Recreated => f.write_str("it was deleted and created anew; start this process again"),
+            Self::Exists => f.write_str(
+                "it exists already; mirror it, choose another name, or delete it with the tools of NATS",
+            ),
+            Self::Unfinished => f.write_str(
+                "its upload is not finished; run `mainspring journal create` again, with the same folder",
+            ),
+            Self::Altered => f.write_str(
+                "another program has purged it, or has written to it; stop all processes, and create a \
+                 new stream from the newest folder",
+            ),
+            Self::Full(cause) => write!(
+                f,
+                "it is full ({cause}); raise the limit of the stream or of its servers, and then prune the journal"
+            ),
+            Self::Setting(fault) => write!(f, "{fault}; correct that setting"),
+            Self::OldServer(version) => {
+                write!(f, "a server has version {version}; upgrade nats-server to 2.15 or later")
+            }
+            Self::Login => {
+                f.write_str("the servers refuse the login; check the user and the password")
+            }
+            Self::Permission(cause) => {
+                write!(f, "the user lacks a permission ({cause}); grant it on the servers")
+            }
+            Self::Tls(cause) => write!(
+                f,
+                "TLS has failed ({cause}); check the root certificate, and the scheme and hosts of the URL"
+            ),
+            Self::ForeignFolder(folder) => {
+                write!(f, "{folder:?} has another journal; mirror the stream into an empty folder")
+            }
+            Self::Version(version) => {
+                write!(f, "a message has version {version} of the format; upgrade this program")
+            }
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! The writer's side of a stream, from a standby's claim until the release.
+//!
+//! One fair lock orders the messages. A block holds it until its local sync. The marks need it, too, so a writer whose
+//! disk hangs loses its lease. A snapshot passes the lock on after each piece.
+
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use parking_lot::{FairMutex, FairMutexGuard, Mutex};
+
+use super::chain::{Chain, split};
+use super::link::{Health, Link};
+use super::message::{Kind, StreamMessage};
+use super::servers::{Attempt, Failure, Label, Lookup};
+use crate::Seq;
+use crate::base::log;
+use crate::engine::now;
+use crate::journal::error::{Error, Result};
+use crate::journal::files::mirrored::{Bookmark, Place};
+use crate::journal::files::{Change, Folder, Upstream};
+use crate::journal::stats::Stats;
+use crate::journal::threads::spawn;
+
+const MARKS_PER_LEASE: u32 = 5;
+/// How often the file `stream` is replaced. A restart compares what has come since.
+pub(super) const BOOKMARK_EVERY: Duration = Duration::from_secs(3);
+
+/// The right to append. A drop releases it.
+pub(super) struct Claim {
+    tenure: Arc<Tenure>,
+    /// The thread that appends the marks takes one message when it is done. None after the release.
+    stop: Mutex<Option<mpsc::SyncSender<()>>>,
+}
+
+/// What the claim shares with its thread.
+struct Tenure {
+    name: String,
+    folder: Folder,
+    health: Arc<Mutex<Health>>,
+    state: FairMutex<State>,
+}
+
+struct State {
+    chain: Chain,
+    /// Where the folder ends.
+    place: Place,
+    is_saving: bool,
+    failure: Option<Error>,
+    on_failure: Option<Box<dyn FnOnce() + Send>>,
+}
+
+impl State {
+    fn check(&self) -> Result {
+        self.failure.clone().map_or(Ok(()), Err)
+    }
+
+    /// Keeps an error for all later calls. After the release, another writer is nothing unusual.
+    fn fail(&mut self, error: Error) -> Error {
+        let is_successor = matches!(error, Error::Fenced) && self.chain.lease_ms == 0;
+        let error = if is_successor { self.chain.folder.in_use() } else { error };
+        self.failure.get_or_insert(error).clone()
+    }
+
+    fn mark(&mut self, name: &str) -> Result {
+        self.check()?;
+        self.chain.mark(name).map_err(|error| self.fail(error))
+    }
+}
+
+impl Claim {
+    /// Keeps the lease of a chain whose first mark is stored.
+    pub(super) fn keep(chain: Chain, name: String, place: Place) -> Result<Self> {
+        let folder = chain.folder.clone();
+        let health = chain.link.health.clone();
+        let interval = chain.link.stream.lease / MARKS_PER_LEASE;
+        let state = State { chain, place, is_saving: false, failure: None, on_failure: None };
+        let tenure = Arc::new(Tenure { name, folder, health, state: FairMutex::new(state) });
+
+        let (stop, stopped) = mpsc::sync_channel(0);
+        let kept = tenure.clone();
+        spawn("mainspring-lease", &tenure.folder, move || {
+            if let Err(error) = kept.renew(interval, &stopped) {
+                log!(WARN, cause = error; "the lease is lost");
+                let notify = kept.state.lock().on_failure.take();
+                // A release must not wait for what the notification runs.
+                drop(stopped);
+                notify.into_iter().for_each(|notify| notify());
+            }
+        })?;
+        Ok(Self { tenure, stop: Mutex::new(Some(stop)) })
+    }
+}
+
+impl Tenure {
+    /// Appends a mark whenever the writer has been idle for the interval.
+    fn renew(&self, interval: Duration, stopped: &mpsc::Receiver<()>) -> Result {
+        let time_left = || interval.saturating_sub(now() - self.health.lock().heard_at);
+        let mut bookmarked_at = now();
+        while stopped.recv_timeout(time_left().min(BOOKMARK_EVERY))
+            == Err(RecvTimeoutError::Timeout)
+        {
+            let mut state = self.state.lock();
+            state.check()?;
+            if time_left().is_zero() {
+                state.mark(&self.name)?;
+            }
+            if now() - bookmarked_at >= BOOKMARK_EVERY {
+                self.write_bookmark(state);
+                bookmarked_at = now();
+            }
+        }
+        Ok(())
+    }
+
+    /// An old bookmark only makes the next start slower. So no block waits for this call, and no error ends the writer.
+    fn write_bookmark(&self, state: FairMutexGuard<'_, State>) {
+        if state.is_saving {
+            return;
+        }
+        let Chain { token, tip, .. } = state.chain;
+        let bookmark = Bookmark { token, tip, place: Some(state.place) };
+        drop(state);
+        if let Err(error) = bookmark.write(&self.folder) {
+            log!(WARN, cause = error; "the file `stream` stays as it is");
+        }
+    }
+}
+
+impl Upstream for Claim {
+    fn store(&self, change: Change<'_>, apply: &mut dyn FnMut() -> Result) -> Result {
+        let mut state = self.tenure.state.lock();
+        let piece_bytes = state.chain.link.stream.servers().piece_bytes();
+        let stored = split(change, &self.tenure.name, piece_bytes, |piece| {
+            state.check()?;
+            state.chain.append(piece)?;
+            if piece.kind == Kind::Snapshot {
+                state.is_saving = !piece.is_last();
+                if state.is_saving {
+                    FairMutexGuard::bump(&mut state);
+                }
+            }
+            Ok(())
+        });
+        stored.and_then(|()| apply()).map_err(|error| state.fail(error))?;
+
+        if let Change::Segment(head, _) | Change::Blocks(head, _) = change {
+            state.place = head.into();
+        }
+        Ok(())
+    }
+
+    fn purge(&self, up_to: Seq) -> Result {
+        // It has a connection of its own, so that no block waits for the lock meanwhile.
+        let state = self.tenure.state.lock();
+        let (mut link, token) = (state.chain.link.another(), state.chain.token);
+        drop(state);
+        link.retry(|link| purge(link, token, up_to))
+    }
+
+    fn on_failure(&self, notify: Box<dyn FnOnce() + Send>) -> Result {
+        let mut state = self.tenure.state.lock();
+        state.on_failure = Some(notify);
+        state.check()
+    }
+
+    fn release(&self) {
+        let Some(stop) = self.stop.lock().take() else { return };
+        stop.send(()).ok();
+        let mut state = self.tenure.state.lock();
+        state.chain.lease_ms = 0;
+        // Without this mark no record is lost. A standby only waits for the lease.
+        if state.mark(&self.tenure.name).is_ok() {
+            self.tenure.write_bookmark(state);
+        }
+    }
+
+    fn add_to(&self, stats: &mut Stats) {
+        self.tenure.health.lock().add_to(stats);
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
+fn purge(link: &mut Link, token: u64, up_to: Seq) -> Attempt {
+    let Some(after) = link.last_beginning(token, up_to.get())? else { return Ok(()) };
+    let header =
+        link.transfer(|it, timeout| it.get(Lookup::Last(token, Label::Segment(after)), timeout))?;
+    match header.as_deref().map(StreamMessage::decode) {
+        Some(Ok((header, _))) => {
+            link.transfer(|it, timeout| it.purge(token, header.index, timeout))
+        }
+        _ => Err(Failure::Transient("the header of a segment is not found".into())),
+    }
+}

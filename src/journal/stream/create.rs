@@ -1,0 +1,124 @@
+//! Makes a stream from a closed journal. Nothing else creates one: a lost stream must not return as an empty journal.
+//!
+//! All messages but the last have an endless lease, so half an upload is never claimed. Their run is the stream's
+//! token. So a second upload of the same folder has the same bytes, and the conditional append passes over those that
+//! are stored.
+
+use std::path::Path;
+
+use super::chain::{Chain, split};
+use super::link::Link;
+use super::message::{ENDLESS, StreamMessage};
+use super::servers::{Attempt, Lookup};
+use super::settings::Stream;
+use crate::Seq;
+use crate::journal::error::{Error, Result};
+use crate::journal::files::Folder;
+use crate::journal::files::mirrored::{Bookmark, Replica, Tip, random};
+use crate::journal::refusal::Refusal;
+
+impl Stream {
+    /// Creates the stream on so many servers, and uploads a closed journal. Returns the number of its last record.
+    ///
+    /// Without a journal in the folder, the stream gets an empty one. From then on, the folder is a copy of the stream.
+    /// Three replicas survive the loss of one server. Call it once, and not at each start of a service: a stream that
+    /// was lost would return with an old or empty journal.
+    ///
+    /// # Blocking
+    ///
+    /// Checks the whole journal, and blocks the thread until the stream has it.
+    ///
+    /// # Errors
+    ///
+    /// - [`Stream`](Error::Stream), with [`Refusal::Exists`] if the name is taken.
+    /// - [`InUse`](Error::InUse) while a writer or a mirror has the folder; any damage in it; an error of the disk.
+    /// - [`Unreachable`](Error::Unreachable). After that, or after a crash, a second call finishes the upload.
+    pub fn create(&self, folder: impl AsRef<Path>, replicas: u8) -> Result<Seq> {
+        self.create_with_progress(folder, replicas, |_, _| {})
+    }
+
+    /// [Creates](Self::create) the stream, and tells `progress` how many bytes of about how many are done.
+    ///
+    /// It counts twice from zero: for the check, and for the upload.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`create`](Self::create).
+    pub fn create_with_progress(
+        &self,
+        folder: impl AsRef<Path>,
+        replicas: u8,
+        mut progress: impl FnMut(u64, u64),
+    ) -> Result<Seq> {
+        Folder::at(folder.as_ref())?.create_stream(self, replicas, &mut progress)
+    }
+}
+
+impl Folder {
+    /// See [`Stream::create`].
+    pub fn create_stream(
+        &self,
+        stream: &Stream,
+        replicas: u8,
+        progress: &mut dyn FnMut(u64, u64),
+    ) -> Result<Seq> {
+        if !(1..=5).contains(&replicas) {
+            return Err(stream.refused(Refusal::Setting("a stream needs 1 to 5 replicas".into())));
+        }
+        let replica = Replica::open(self.clone())?;
+        let total = replica.check(progress)?;
+
+        let mut link = Link::new(stream.clone());
+        let (new_token, has_journal) = (random(), replica.head().is_some());
+        let token = link.retry(|link| {
+            link.transfer(|it, timeout| it.create(new_token, replicas, timeout))?;
+            token_for_upload(link, has_journal)
+        })?;
+        let token = token.ok_or_else(|| stream.refused(Refusal::Exists))?;
+
+        let chain = Chain {
+            link,
+            folder: self.clone(),
+            token,
+            run: token,
+            lease_ms: ENDLESS,
+            tip: Tip::default(),
+        };
+        match upload(&replica, chain, |done| progress(done, total.max(done))) {
+            Err(Error::Fenced) => Err(stream.refused(Refusal::Exists)),
+            result => result,
+        }
+    }
+}
+
+/// Returns the token of a stream that is empty, or has half an upload that the folder may be able to finish.
+fn token_for_upload(link: &mut Link, has_journal: bool) -> Attempt<Option<u64>> {
+    let info = link.connection()?.info()?;
+    if info.last == 0 {
+        return Ok(Some(info.token));
+    }
+    let last =
+        link.transfer(|it, timeout| it.get(Lookup::Index(info.last), timeout))?.unwrap_or_default();
+    let is_unfinished =
+        StreamMessage::decode(&last).is_ok_and(|(last, _)| last.lease_ms == ENDLESS);
+    Ok((is_unfinished && has_journal).then_some(info.token))
+}
+
+fn upload(replica: &Replica, mut chain: Chain, mut progress: impl FnMut(u64)) -> Result<Seq> {
+    let piece_bytes = chain.link.stream.servers().piece_bytes();
+    let mut done = 0;
+    let head = replica.upload(|change| {
+        split(change, "", piece_bytes, |piece| {
+            chain.append(piece)?;
+            done += piece.bytes.len() as u64;
+            progress(done);
+            Ok(())
+        })
+    })?;
+
+    // No plain writer may open the folder once a standby can claim.
+    Bookmark { token: chain.token, tip: chain.tip, place: Some(head.into()) }
+        .write(&chain.folder)?;
+    chain.lease_ms = 0;
+    chain.mark("").map(|()| head.last)
+}

@@ -1,0 +1,179 @@
+//! One connection at a time. After any failure, the link drops it, and goes on with the next address.
+//!
+//! The client's own reconnection would stay with a frozen server. So each call has a timeout of one second, which
+//! doubles after each round of the addresses, for slow links. Only connects and transfers count for that. A question
+//! that an election leaves unanswered does not, or the writer would be slow to find the new leader.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::servers::{Attempt, Connection, Failure, Info, Label};
+use super::settings::Stream;
+use crate::base::log;
+use crate::engine::now;
+use crate::journal::error::Result;
+use crate::journal::refusal::Refusal;
+use crate::journal::stats::Stats;
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+const DOUBLINGS_MAX: usize = 5;
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// What the links of one journal have noticed.
+pub(super) struct Health {
+    retries: u64,
+    /// When a message was last stored or received.
+    pub(super) heard_at: Instant,
+}
+
+impl Health {
+    pub(super) fn add_to(&self, stats: &mut Stats) {
+        stats.retries = self.retries;
+        stats.silence = now() - self.heard_at;
+    }
+}
+
+pub(super) struct Link {
+    pub(super) stream: Stream,
+    pub(super) health: Arc<Mutex<Health>>,
+    connection: Option<Box<dyn Connection>>,
+    address: usize,
+    /// The timeouts since the last connect, and since the last quick success.
+    slow_connects: usize,
+    slow_transfers: usize,
+}
+
+impl Link {
+    pub(super) fn new(stream: Stream) -> Self {
+        let health = Arc::new(Mutex::new(Health { retries: 0, heard_at: now() }));
+        Self { stream, health, connection: None, address: 0, slow_connects: 0, slow_transfers: 0 }
+    }
+
+    /// Returns a link with a connection of its own, which begins at the same address.
+    pub(super) fn another(&self) -> Self {
+        Self { stream: self.stream.clone(), health: self.health.clone(), connection: None, ..*self }
+    }
+
+    pub(super) fn now(&self) -> Duration {
+        self.stream.servers().monotonic()
+    }
+
+    fn timeout_after(&self, timeouts: usize) -> Duration {
+        let rounds = timeouts / self.stream.servers().addresses();
+        TIMEOUT * (1 << rounds.min(DOUBLINGS_MAX))
+    }
+
+    pub(super) fn connection(&mut self) -> Attempt<&mut dyn Connection> {
+        let connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => {
+                let made = self
+                    .stream
+                    .servers()
+                    .connect(self.address, self.timeout_after(self.slow_connects));
+                self.slow_connects += usize::from(matches!(made, Err(Failure::Timeout)));
+                made?
+            }
+        };
+        self.slow_connects = 0;
+        Ok(&mut **self.connection.insert(connection))
+    }
+
+    /// Makes a call whose time depends on its size.
+    pub(super) fn transfer<R>(
+        &mut self,
+        call: impl FnOnce(&mut dyn Connection, Duration) -> Attempt<R>,
+    ) -> Attempt<R> {
+        let timeout = self.timeout_after(self.slow_transfers);
+        let result = call(self.connection()?, timeout);
+        self.slow_transfers += usize::from(matches!(result, Err(Failure::Timeout)));
+        result
+    }
+
+    /// Asks for the state of the stream with this token.
+    pub(super) fn info(&mut self, token: u64) -> Attempt<Info> {
+        let info = self.connection()?.info()?;
+        if info.token == token { Ok(info) } else { Err(Failure::Refused(Refusal::Recreated)) }
+    }
+
+    /// Returns the N of the last segment below a number that a new mirror can begin with.
+    ///
+    /// A snapshot in the stream has to cover what lies in front of it. That snapshot has a higher number, and so comes
+    /// behind the segment's header. A segment with the snapshot's own number may come behind the snapshot.
+    pub(super) fn last_beginning(&mut self, token: u64, below: u64) -> Attempt<Option<u64>> {
+        let labels = self.transfer(|it, timeout| it.labels(token, timeout))?;
+        let Some(&Label::Snapshot(newest)) = labels.iter().max() else { return Ok(None) };
+        let usable = labels.into_iter().filter_map(|label| match label {
+            Label::Segment(after) if after < below.min(newest) => Some(after),
+            _ => None,
+        });
+        Ok(usable.max())
+    }
+
+    /// Repeats an attempt until it succeeds, the servers agree on a refusal, or the patience is over.
+    pub(super) fn retry<R>(
+        &mut self,
+        mut attempt: impl FnMut(&mut Self) -> Attempt<R>,
+    ) -> Result<R> {
+        let mut failures = Failures::default();
+        loop {
+            let began = self.now();
+            let failure = match attempt(self) {
+                Ok(value) => {
+                    if self.now() - began < TIMEOUT / 2 {
+                        self.slow_transfers = 0;
+                    }
+                    return Ok(value);
+                }
+                Err(failure) => failure,
+            };
+
+            self.connection = None;
+            self.address = (self.address + 1) % self.stream.servers().addresses();
+            self.health.lock().retries += 1;
+            failures.add(failure, &self.stream, self.now())?;
+            if failures.count > 1 {
+                self.stream.servers().pause(RETRY_PAUSE);
+            }
+        }
+    }
+}
+
+/// The failed attempts of one request.
+#[derive(Default)]
+struct Failures {
+    count: usize,
+    /// The time of the first one. A process that was frozen in its first attempt still has its whole patience.
+    since: Option<Duration>,
+    /// The count and the time at the first refusal.
+    refused: Option<(usize, Duration)>,
+}
+
+impl Failures {
+    /// Fails if the request is to be given up. Each address gets an attempt first.
+    fn add(&mut self, failure: Failure, stream: &Stream, now: Duration) -> Result {
+        let round = stream.servers().addresses();
+        self.count += 1;
+        let mut is_final =
+            now - *self.since.get_or_insert(now) >= stream.patience && self.count >= round;
+        let error = match failure {
+            Failure::Timeout => stream.unreachable("no answer has come".into()),
+            Failure::Transient(cause) => stream.unreachable(cause),
+            // One server alone may be wrongly set, or may just have started.
+            Failure::Refused(reason) => {
+                let (count, since) = *self.refused.get_or_insert((self.count, now));
+                is_final |= self.count - count >= round && now - since >= TIMEOUT;
+                stream.refused(reason)
+            }
+        };
+
+        if self.count == 1 {
+            log!(WARN, cause = error; "a request to the stream has failed");
+        } else {
+            log!(DEBUG, cause = error; "a request to the stream has failed again");
+        }
+        if is_final { Err(error) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,174 @@
+//! The subjects of a stream, its settings, and the answers of JetStream's API.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::journal::refusal::Refusal;
+use crate::journal::stream::servers::{Attempt, Failure, Info, Label, PIECE_BYTES, ServerStatus};
+
+/// The largest message, with its frame and its headers.
+pub(super) const MESSAGE_BYTES_MAX: usize = PIECE_BYTES + 1024;
+/// A replica answers its leader each second. After so long without an answer, it does not count as current.
+const REPLICA_SILENCE_MAX: Duration = Duration::from_secs(3);
+
+/// The values of `err_code`.
+pub(super) mod code {
+    pub(in super::super) const NO_MESSAGE: u64 = 10037;
+    pub(in super::super) const NAME_IN_USE: u64 = 10058;
+    /// The second one says that another message with that condition is not committed yet.
+    pub(in super::super) const WRONG_SEQUENCE: [u64; 2] = [10071, 10164];
+    pub(super) const NO_STREAM: u64 = 10059;
+    pub(super) const STORE_FAILED: u64 = 10077;
+    /// The account, the server, its memory, or its storage.
+    pub(super) const NO_RESOURCES: [u64; 4] = [10002, 10023, 10028, 10047];
+    /// In a cluster, or on a single server.
+    pub(super) const TOO_FEW_SERVERS: [u64; 2] = [10005, 10074];
+    /// For the account, or on the server.
+    pub(super) const NO_JETSTREAM: [u64; 2] = [10039, 10076];
+    /// Limits on consumers and streams; invalid settings; a limit on messages; subjects that overlap; a sealed stream;
+    /// an account that demands `max_bytes`.
+    pub(super) const SETTING: [u64; 7] = [10026, 10027, 10052, 10054, 10065, 10109, 10113];
+}
+
+/// Returns what all subjects of a stream begin with.
+pub(super) fn prefix(name: &str, token: u64) -> String {
+    format!("mainspring.{name}.{token:016x}.")
+}
+
+pub(super) fn subject(name: &str, token: u64, label: Label) -> String {
+    let prefix = prefix(name, token);
+    match label {
+        Label::Segment(after) => format!("{prefix}segment.{after}"),
+        Label::Snapshot(seq) => format!("{prefix}snapshot.{seq}"),
+        Label::Writer => prefix + "writer",
+        Label::Data => prefix + "data",
+    }
+}
+
+/// Returns the label of a segment's or a snapshot's subject.
+pub(super) fn label_of(subject: &str) -> Option<Label> {
+    let mut parts = subject.rsplit('.');
+    match (parts.next()?.parse().ok()?, parts.next()?) {
+        (after, "segment") => Some(Label::Segment(after)),
+        (seq, "snapshot") => Some(Label::Snapshot(seq)),
+        _ => None,
+    }
+}
+
+/// Returns the settings without which the servers would drop messages, or refuse a call.
+fn required_settings() -> [(&'static str, Value); 12] {
+    [
+        ("storage", json!("file")),
+        ("retention", json!("limits")),
+        ("discard", json!("new")),
+        ("deny_delete", json!(true)),
+        ("deny_purge", json!(false)),
+        ("max_age", json!(0)),
+        ("max_msgs_per_subject", json!(-1)),
+        ("no_ack", json!(false)),
+        ("sealed", json!(false)),
+        ("persist_mode", json!("default")),
+        ("sources", Value::Null),
+        ("subject_transform", Value::Null),
+    ]
+}
+
+pub(super) fn new_stream(name: &str, token: u64, replicas: u8) -> Value {
+    let own = [
+        ("name", json!(name)),
+        ("subjects", json!([prefix(name, token) + ">"])),
+        ("num_replicas", json!(replicas)),
+    ];
+    required_settings().into_iter().chain(own).collect()
+}
+
+pub(super) fn wrong_setting(fault: impl Into<String>) -> Failure {
+    Failure::Refused(Refusal::Setting(fault.into()))
+}
+
+pub(super) fn no_jetstream() -> Failure {
+    wrong_setting("JetStream is off, on the server or for this account")
+}
+
+pub(super) fn unreadable() -> Failure {
+    Failure::Transient("a server's answer is unreadable".into())
+}
+
+/// Checks the settings of a stream, and returns its token.
+fn check_settings(name: &str, settings: &Value) -> Attempt<u64> {
+    let token = settings["subjects"][0].as_str().and_then(|it| it.split('.').nth(2));
+    let token = token.and_then(|it| u64::from_str_radix(it, 16).ok());
+    let token = token.filter(|it| settings["subjects"] == json!([prefix(name, *it) + ">"]));
+    let token = token.ok_or_else(|| {
+        wrong_setting(
+            "its `subjects` are not those that `mainspring journal create` gives a stream",
+        )
+    })?;
+
+    for (key, required) in required_settings() {
+        // The servers leave out some settings that have their default.
+        if let Some(found) = settings.get(key).filter(|found| **found != required) {
+            return Err(wrong_setting(format!(
+                "its `{key}` is {found}, and a journal needs {required}"
+            )));
+        }
+    }
+    if settings["max_msg_size"].as_u64().is_some_and(|it| it < MESSAGE_BYTES_MAX as u64) {
+        return Err(wrong_setting(format!("its `max_msg_size` is below {MESSAGE_BYTES_MAX}")));
+    }
+    Ok(token)
+}
+
+/// Reads the answer to `STREAM.INFO`. `server` is the name of the connection's server.
+pub(super) fn info(name: &str, server: &str, answer: &Value) -> Attempt<Info> {
+    let (state, cluster) = (&answer["state"], &answer["cluster"]);
+    // While there is no leader, any replica answers with what it has.
+    let leader = if cluster.is_null() { Some(server) } else { cluster["leader"].as_str() };
+    let leader = leader.ok_or_else(|| Failure::Transient("the stream has no leader".into()))?;
+
+    let mut servers = vec![ServerStatus { name: leader.into(), is_leader: true, is_current: true }];
+    for replica in cluster["replicas"].as_array().into_iter().flatten() {
+        let silence = Duration::from_nanos(replica["active"].as_u64().unwrap_or_default());
+        servers.push(ServerStatus {
+            name: replica["name"].as_str().unwrap_or_default().into(),
+            is_leader: false,
+            is_current: replica["current"] == true
+                && replica["offline"] != true
+                && silence < REPLICA_SILENCE_MAX,
+        });
+    }
+
+    let number = |key| state[key].as_u64().filter(|it| *it < u64::MAX).ok_or_else(unreadable);
+    let time = |value: &Value| humantime::parse_rfc3339(value.as_str()?).ok();
+    let silence = || time(&answer["ts"])?.duration_since(time(&state["last_ts"])?).ok();
+    Ok(Info {
+        first: number("first_seq")?,
+        last: number("last_seq")?,
+        bytes: number("bytes")?,
+        token: check_settings(name, &answer["config"])?,
+        term: format!("{leader} {}", cluster["leader_since"]),
+        silence: silence().unwrap_or_default(),
+        servers,
+    })
+}
+
+/// Reads an answer, and fails for an error in it. For an error with one of the `expected` codes, it returns null.
+pub(super) fn answer(bytes: &[u8], expected: &[u64]) -> Attempt<Value> {
+    let answer: Value = serde_json::from_slice(bytes).map_err(|_| unreadable())?;
+    let Some(error) = answer.get("error") else { return Ok(answer) };
+    let text = error["description"].as_str().unwrap_or_default().replace(char::is_control, " ");
+    let is_limit = text.starts_with("maximum") || text.contains("no space");
+    Err(match error["err_code"].as_u64().unwrap_or_default() {
+        it if expected.contains(&it) => return Ok(Value::Null),
+        code::NO_STREAM => Failure::Refused(Refusal::Missing),
+        code::STORE_FAILED if is_limit => Failure::Refused(Refusal::Full(text)),
+        it if code::NO_RESOURCES.contains(&it) => Failure::Refused(Refusal::Full(text)),
+        it if code::NO_JETSTREAM.contains(&it) => no_jetstream(),
+        it if code::TOO_FEW_SERVERS.contains(&it) => {
+            wrong_setting(format!("there are too few servers for its replicas ({text})"))
+        }
+        it if code::SETTING.contains(&it) => wrong_setting(text),
+        _ => Failure::Transient(text),
+    })
+}

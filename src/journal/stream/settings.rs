@@ -1,0 +1,128 @@
+//! What users say of a stream: where it is, how to log in, and how long to wait.
+
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::nats::Cluster;
+use super::servers::Servers;
+use crate::journal::error::{Error, Result};
+use crate::journal::refusal::Refusal;
+
+const LEASE_MIN: Duration = Duration::from_millis(100);
+const LEASE_MAX: Duration = Duration::from_secs(86_400);
+
+/// Names a stream of NATS JetStream that holds a journal. [The manual](crate::manual::standby) has a whole program.
+///
+/// It has only settings, and no connection. No text that is made of it shows the password.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use mainspring::journal::Stream;
+///
+/// let password = std::env::var("BOOK_PASSWORD").unwrap_or_default();
+/// let stream = Stream::at("tls://one,two,three/book")?.user("matcher", password).lease(Duration::from_secs(10));
+/// assert_eq!(stream.to_string(), "tls://one,two,three/book");
+/// # Ok::<(), mainspring::journal::Error>(())
+/// ```
+#[derive(Clone)]
+#[must_use]
+pub struct Stream {
+    cluster: Cluster,
+    simulated: Option<Arc<dyn Servers>>,
+    pub(super) lease: Duration,
+    pub(super) patience: Duration,
+}
+
+impl Stream {
+    /// Names a stream by a URL: `nats://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]...]/NAME`, or the same with `tls://`.
+    ///
+    /// List each server, since no other one is tried. The port is 4222 by default. The name has up to 128 letters,
+    /// digits, `-` and `_`.
+    ///
+    /// # Errors
+    ///
+    /// [`Stream`](Error::Stream) with [`Refusal::Url`].
+    pub fn at(url: &str) -> Result<Self> {
+        // A wrong URL is not repeated, since any part of it may be a password.
+        let wrong = |fault| Error::Stream { stream: "".into(), reason: Refusal::Url(fault) };
+        Ok(Self {
+            cluster: Cluster::parse(url).map_err(wrong)?,
+            simulated: None,
+            lease: Duration::from_secs(5),
+            patience: Duration::from_secs(60),
+        })
+    }
+
+    /// Puts a simulation in the place of the servers.
+    #[doc(hidden)] // for tests
+    pub fn simulated(self, servers: impl Servers + 'static) -> Self {
+        Self { simulated: Some(Arc::new(servers)), ..self }
+    }
+
+    /// Sets for how long this process may be silent as the writer before a standby takes over: 5 s by default.
+    ///
+    /// It is kept between 100 ms and a day. No lease is unsafe. But a writer needs more than a second to leave a frozen
+    /// server, so a lease below 3 s causes needless takeovers.
+    pub fn lease(self, lease: Duration) -> Self {
+        Self { lease: lease.clamp(LEASE_MIN, LEASE_MAX), ..self }
+    }
+
+    /// Sets for how long a failed request is tried again before [`Unreachable`](Error::Unreachable): 60 s by default.
+    ///
+    /// An election among the servers takes up to 10 s. A mirror that has caught up once tries for ever.
+    pub fn patience(self, patience: Duration) -> Self {
+        Self { patience, ..self }
+    }
+
+    /// Sets the user and the password, in place of those in the URL.
+    pub fn user(mut self, user: impl Into<String>, password: impl Into<String>) -> Self {
+        self.cluster.user = Some(user.into());
+        self.password(password)
+    }
+
+    /// Sets the password for the user in the URL.
+    pub fn password(mut self, password: impl Into<String>) -> Self {
+        self.cluster.password = password.into();
+        self
+    }
+
+    /// Requires TLS, and trusts the certificates of this PEM file in place of the system's.
+    ///
+    /// Each new connection reads the file.
+    pub fn root_certificate(mut self, file: impl AsRef<Path>) -> Self {
+        let file = file.as_ref();
+        self.cluster.roots = Some(std::path::absolute(file).unwrap_or_else(|_| file.into()));
+        self
+    }
+
+    pub(super) fn servers(&self) -> &dyn Servers {
+        self.simulated.as_deref().unwrap_or(&self.cluster)
+    }
+
+    pub(super) fn refused(&self, reason: Refusal) -> Error {
+        Error::Stream { stream: self.cluster.shown.clone(), reason }
+    }
+
+    pub(super) fn unreachable(&self, cause: String) -> Error {
+        Error::Unreachable { stream: self.cluster.shown.clone(), cause }
+    }
+}
+
+impl fmt::Display for Stream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.cluster.shown)
+    }
+}
+
+impl fmt::Debug for Stream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Stream")
+            .field("url", &self.cluster.shown)
+            .field("lease", &self.lease)
+            .field("patience", &self.patience)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,71 @@
+//! What an operator can learn of a stream without a folder.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::link::Link;
+use super::message::{Invalid, StreamMessage};
+use super::servers::{Label, Lookup, ServerStatus};
+use super::settings::Stream;
+use crate::journal::error::Result;
+use crate::journal::refusal::Refusal;
+
+/// The state of a stream, from [`Stream::status`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct StreamStatus {
+    /// The name of the writer. None before the first claim, and after a close.
+    pub writer: Option<String>,
+    /// The writer's lease. If the silence is longer, the writer has failed, and no standby has taken over.
+    pub lease: Duration,
+    /// The age of the last message, by the servers' clocks.
+    pub silence: Duration,
+    /// The messages that are not purged.
+    pub messages: u64,
+    /// Their size on each server.
+    pub bytes: u64,
+    /// The servers that have a replica, the leader first.
+    pub servers: Vec<ServerStatus>,
+}
+
+impl Stream {
+    /// Asks the servers which process writes, and whether each of them keeps up.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until the stream's leader has answered, at most for about the patience.
+    ///
+    /// # Errors
+    ///
+    /// [`Stream`](crate::journal::Error::Stream) with its reason, also while the stream is being uploaded.
+    /// [`Unreachable`](crate::journal::Error::Unreachable).
+    pub fn status(&self) -> Result<StreamStatus> {
+        let (info, named, has_beginning) = Link::new(self.clone()).retry(|link| {
+            let info = link.connection()?.info()?;
+            let named = link
+                .transfer(|it, timeout| it.get(Lookup::Last(info.token, Label::Writer), timeout))?;
+            let has_beginning =
+                info.first <= 1 || link.last_beginning(info.token, u64::MAX)?.is_some();
+            Ok((info, named, has_beginning))
+        })?;
+
+        // The first message with a name is the mark that ends the upload. No prune removes the last one.
+        let named = match named.as_deref().map(StreamMessage::decode) {
+            Some(Ok((named, _))) if has_beginning => named,
+            Some(Err(Invalid::Version(version))) => {
+                return Err(self.refused(Refusal::Version(version)));
+            }
+            None if info.first <= 1 => return Err(self.refused(Refusal::Unfinished)),
+            _ => return Err(self.refused(Refusal::Altered)),
+        };
+        Ok(StreamStatus {
+            writer: (named.lease_ms > 0).then(|| String::from_utf8_lossy(named.piece.bytes).into()),
+            lease: Duration::from_millis(named.lease_ms.into()),
+            silence: info.silence,
+            messages: (info.last + 1).saturating_sub(info.first),
+            bytes: info.bytes,
+            servers: info.servers,
+        })
+    }
+}
