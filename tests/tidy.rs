@@ -53,12 +53,12 @@ const UNSAFE: &[&str] = &[
     "perf/c/src/shell.rs",
     "perf/src/count/slow_clock.rs",
     "perf/src/scenario/suspended.rs",
-    "tests/allocation.rs",
+    "tests/allocation/main.rs",
     "tests/allocation/hot.rs",
-    "tests/engine/isolation.rs",
-    "tests/engine/mixed/suspender.rs",
-    "tests/engine/sandbox.rs",
-    "tests/fuzz/src/codec.rs",
+    "tests/engine/driver/isolation.rs",
+    "tests/engine/whole/mixed/suspender.rs",
+    "tests/engine/driver/sandbox.rs",
+    "tests/tools/fuzz/src/codec.rs",
     "tests/histories/network/entropy.rs",
     "tests/journal_fork.rs",
     "tests/suspended/breakpoint.rs",
@@ -115,7 +115,7 @@ fn collect(folder: &Path, files: &mut Vec<File>) {
 
 fn files() -> Vec<File> {
     let mut files = Vec::new();
-    for folder in ["src", "tests", "loom-tests", "benches", "perf"] {
+    for folder in ["src", "tests", "loom-tests", "benches", "perf", "docs/examples"] {
         collect(&root().join(folder), &mut files);
     }
     assert!(files.len() > 20, "found {} files only", files.len());

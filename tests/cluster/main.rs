@@ -1,5 +1,5 @@
 //! Membership: what a member does with any input, and what members tell each other. Whole clusters are in
-//! `tests/simulator/tests/scenarios.rs`.
+//! `tests/tools/simulator/tests/scenarios.rs`.
 
 mod any_identity;
 mod bad_input;

@@ -1,74 +1,123 @@
-//! The engine's tests, as one program, since building one for each file takes longer than running them. `cargo test
-//! --test engine FILE::` runs the tests of one file.
+//! The engine's tests, in folders named after those of `src/engine`.
+//!
+//! They are one program, since building one for each file takes longer than running them.
+//! `cargo test --test engine receive::` runs the tests of a folder, and `receive::merge::` those of a file.
+//!
+//! The folders are declared here, so that `cargo seeded` can leave out single files by a change of this one.
 
 #![cfg(not(loom))]
 
-mod backpressure;
-mod barriers;
-mod behind;
-mod busy;
-mod closing;
-mod counters;
-mod doorbell;
-mod drops;
-mod errors;
-#[cfg(feature = "tracing")]
-mod events;
-mod fairness;
-mod follower;
-mod follower_groups;
-mod frames;
-mod groups;
-mod inbox;
-mod isolation;
-mod lag;
-mod lock_free;
-mod look;
-mod loops;
-mod lost_by_a_stage;
-mod many_waiters;
-mod marks;
-mod memory;
-mod merge;
-mod mixed;
-mod model;
-mod no_receiver;
-mod notices;
-mod offers;
-#[cfg(feature = "openmetrics")]
-mod open_metrics;
-mod parking;
-mod polling;
-mod progress;
-mod promises;
-mod recalls;
-mod receiver_close;
-mod regressions;
-mod replies;
-mod reported_numbers;
-mod reservations;
-#[cfg(target_os = "linux")]
-mod sandbox;
-#[cfg(feature = "serde")]
-mod serde;
-mod shared_sender;
-mod shares;
-mod shutdown;
-mod silent_inputs;
-mod skipping;
-mod slots;
-mod soak;
-mod spinning;
-mod stages;
-mod stamped;
-mod stats;
 mod support;
-mod tasks;
-mod thread_drive;
-mod together;
-mod try_forms;
-mod unwinding;
-mod waiting;
-mod wake_ups;
-mod watcher;
-mod work_queue;
+
+/// How threads and tasks park, spin and wake.
+mod wait {
+    mod barriers;
+    mod busy;
+    mod doorbell;
+    mod many_waiters;
+    mod parking;
+    mod spinning;
+    mod tasks;
+    mod waiting;
+    mod wake_ups;
+}
+
+/// Lanes and inboxes, and the values in them.
+mod lane {
+    mod backpressure;
+    mod drops;
+    mod inbox;
+    mod memory;
+    mod recalls;
+}
+
+/// When a message gets its sequence number.
+mod dispatcher {
+    mod fairness;
+    mod reservations;
+}
+
+/// Which thread runs a pass, and what a held shard delays.
+mod driver {
+    pub(crate) mod isolation;
+    mod lock_free;
+    mod polling;
+    #[cfg(target_os = "linux")]
+    mod sandbox;
+    mod thread_drive;
+    mod watcher;
+}
+
+/// Reports, metrics and tracing.
+mod stats {
+    mod counters;
+    #[cfg(feature = "tracing")]
+    mod events;
+    mod lag;
+    #[cfg(feature = "openmetrics")]
+    mod open_metrics;
+    mod reports;
+    #[cfg(feature = "serde")]
+    mod serde;
+}
+
+/// Receivers, their progress, and merges.
+mod receive {
+    mod behind;
+    mod look;
+    mod loops;
+    mod lost_by_a_stage;
+    mod merge;
+    mod offers;
+    mod progress;
+    mod receiver_close;
+    mod silent_inputs;
+    mod stages;
+    mod try_forms;
+    mod work_queue;
+}
+
+/// Events that are no messages.
+mod event {
+    mod marks;
+    mod notices;
+    mod replies;
+}
+
+/// Senders, groups, outboxes and frames.
+mod send {
+    mod frames;
+    pub(crate) mod groups;
+    mod no_receiver;
+    mod shared_sender;
+    mod shares;
+    mod skipping;
+    mod stamped;
+}
+
+mod slot;
+
+/// How an engine and its channels begin, fail and end.
+mod handle {
+    mod closing;
+    mod errors;
+    mod shutdown;
+    mod unwinding;
+}
+
+/// Delivery in an order that is given elsewhere.
+mod follow {
+    mod follower;
+    mod follower_groups;
+}
+
+/// The engine as a whole: its order, random schedules, and many features at once.
+mod whole {
+    mod mixed;
+    mod model;
+    mod promises;
+    mod regressions;
+    mod reported_numbers;
+    mod soak;
+    mod together;
+}

@@ -1,4 +1,4 @@
-//! Shared objects, in one process and over real nodes. `tests/simulator` has the clusters that fail.
+//! Shared objects, in one process and over real nodes. `tests/tools/simulator` has the clusters that fail.
 
 mod arrival;
 mod backlog;

@@ -1,4 +1,4 @@
-//! With a quorum, one side of a partition has exposers at most. `tests/simulator` tries random faults.
+//! With a quorum, one side of a partition has exposers at most. `tests/tools/simulator` tries random faults.
 
 use std::task::Waker;
 use std::time::{Duration, Instant};

@@ -1,6 +1,6 @@
 //! Threads find objects without a lock while other threads add and remove them, so that the registry grows and shrinks.
 //!
-//! `tests/sanitized` builds this file by itself, and so it uses nothing of the others.
+//! `tests/tools/sanitized` builds this file by itself, and so it uses nothing of the others.
 
 use std::pin::Pin;
 use std::sync::atomic::Ordering::Relaxed;

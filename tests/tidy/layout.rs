@@ -46,6 +46,7 @@ fn folders_are_small_and_list_their_files() {
 #[test]
 fn every_file_is_declared_as_a_module() {
     let files = files();
+    let engine_tests = File::read("tests/engine/main.rs").text;
     check(|file, complain| {
         let path = file.path.trim_end_matches(".rs").trim_end_matches("/mod");
         let Some((folder, name)) = path.rsplit_once('/') else { return };
@@ -55,6 +56,12 @@ fn every_file_is_declared_as_a_module() {
             return;
         }
         let [plain, placed] = [format!("mod {name};"), format!("{name}.rs\"]")];
+        // The engine's tests declare the files of a folder in a block of their `main.rs`.
+        let opening = format!("\nmod {} {{", folder.trim_start_matches("tests/engine/"));
+        let block = engine_tests.split_once(&opening).and_then(|(_, rest)| rest.split_once('}'));
+        if block.is_some_and(|(block, _)| block.contains(&plain)) {
+            return;
+        }
         let is_declared =
             |parent: &File| parent.text.contains(&plain) || parent.text.contains(&placed);
         let mut parents = files.iter().filter(|file| is_parent(&file.path)).peekable();

@@ -5,7 +5,7 @@
 
 mod clients;
 #[expect(dead_code, reason = "`main`")]
-#[path = "../../../tests/examples/tasks/chat.rs"]
+#[path = "../../../docs/examples/tasks/chat.rs"]
 mod example;
 mod on_tokio;
 pub(crate) mod server;

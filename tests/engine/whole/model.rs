@@ -1,0 +1,128 @@
+//! Every schedule of the engine keeps its promises: random ones against a simple model, on one thread.
+//!
+//! A schedule is a list of [`Op`]s. The [`World`] runs each on an engine with tiny lanes and inboxes, and keeps beside
+//! it what must be true. The model does not predict how the dispatcher interleaves lanes. It learns the numbers as they
+//! come and checks what is promised of them: dense, in the order of each handle, above every clock that could be read
+//! before, increasing for each receiver, and no message late after a clock. It predicts exactly: full, closed, empty,
+//! what comes back in errors, lengths and the moment of each drop.
+//!
+//! `MAINSPRING_CASES=20000 cargo test --test engine model::` runs more cases. A failure is shrunk and printed as the
+//! setup and the steps, which [`replay`] takes as they are. Its seed is kept in `model/regressions.txt`
+//! and tried first from then on.
+
+mod ends;
+mod history;
+mod marking;
+mod op;
+mod passing;
+mod receiving;
+mod sending;
+mod world;
+
+use proptest::prelude::ProptestConfig;
+use proptest::test_runner::{FileFailurePersistence, TestCaseError, TestError, TestRunner};
+
+use crate::support::parcel;
+use op::{Op, Setup};
+use world::replay;
+
+/// Goal: O1 to O5 and the whole single-threaded behaviour. Method: see above.
+#[test]
+fn every_schedule_keeps_the_promises() {
+    let cases = std::env::var("MAINSPRING_CASES").map_or(400, |cases| cases.parse().unwrap());
+    let kept = FileFailurePersistence::Direct("tests/engine/whole/model/regressions.txt");
+    let config = ProptestConfig {
+        cases,
+        failure_persistence: Some(Box::new(kept)),
+        max_shrink_iters: 20_000,
+        ..ProptestConfig::default()
+    };
+    let result = TestRunner::new(config).run(&op::schedule(), |(setup, ops)| {
+        replay(setup, &ops);
+        Ok::<(), TestCaseError>(())
+    });
+    if let Err(TestError::Fail(reason, (setup, ops))) = result {
+        panic!("{reason}\nreplay({setup:?}, &{ops:#?})");
+    }
+    result.unwrap();
+}
+
+/// Goal: O2 and O4 through an overflow queue. Method: by hand, an outbox ends with messages for two receivers, one of
+/// which has a backlog, and is followed by a sender that ends, too.
+#[test]
+fn an_outbox_that_ends_into_a_backlog_keeps_its_order() {
+    let setup = Setup { capacity: 4, inbox: 1, callers: false, start: 0, settle: true, ending: 7 };
+    let receiver = Op::Receiver { boxed: false, capacity: 4, inbox: 1 };
+    let send = |target| Op::OutSend { out: 0, target };
+    let ops = [
+        receiver,
+        receiver,
+        Op::Outbox,
+        Op::Sender { rx: 0 },
+        Op::Add { out: 0, rx: 0 },
+        Op::Add { out: 0, rx: 1 },
+        Op::Send { tx: 0 },
+        Op::Pass,
+        send(0),
+        send(1),
+        send(0),
+        send(1),
+        Op::Remove { out: 0, target: 0 },
+        Op::Add { out: 0, rx: 0 },
+        Op::DropOutbox { out: 0 },
+        Op::Send { tx: 0 },
+        Op::DropSender { tx: 0 },
+        Op::Pass,
+        Op::CaughtUpTo { rx: 0 },
+    ];
+    replay(setup, &ops);
+}
+
+/// Goal: the rest of an ended outbox is numbered without the messages to dropped receivers. Method: by hand, a receiver
+/// goes between two messages to one with a backlog; then the outbox ends.
+#[test]
+fn the_rest_of_an_outbox_skips_what_is_for_receivers_that_have_gone() {
+    let setup = Setup { capacity: 4, inbox: 1, callers: false, start: 0, settle: true, ending: 7 };
+    let receiver = Op::Receiver { boxed: true, capacity: 4, inbox: 1 };
+    let send = |target| Op::OutSend { out: 0, target };
+    let ops = [
+        receiver,
+        receiver,
+        Op::Outbox,
+        Op::Sender { rx: 0 },
+        Op::Add { out: 0, rx: 0 },
+        Op::Add { out: 0, rx: 1 },
+        Op::Send { tx: 0 },
+        Op::Pass,
+        send(0),
+        send(1),
+        send(0),
+        Op::DropReceiver { rx: 1 },
+        Op::DropOutbox { out: 0 },
+        Op::Pass,
+    ];
+    replay(setup, &ops);
+}
+
+/// Goal: a message that a pass of another shard leaves has its number after `Engine::pass`. Method: by hand, a sender
+/// sends to an empty receiver, and then the first message of another channel requests a pass.
+#[test]
+fn a_pass_of_the_engine_numbers_what_another_shard_has_left() {
+    let setup = Setup { capacity: 1, inbox: 1, callers: true, start: 0, settle: false, ending: 0 };
+    let receiver = Op::Receiver { boxed: false, capacity: 1, inbox: 1 };
+    let ops = [
+        receiver,
+        receiver,
+        Op::Sender { rx: 0 },
+        Op::Sender { rx: 1 },
+        Op::Send { tx: 1 },
+        Op::TryRecv { rx: 1 },
+        Op::CaughtUpTo { rx: 1 },
+        Op::Send { tx: 1 },
+        Op::Send { tx: 0 },
+        Op::CaughtUpTo { rx: 1 },
+        Op::Pass,
+        Op::CaughtUpTo { rx: 1 },
+    ];
+    replay(setup, &ops);
+}

@@ -1,0 +1,73 @@
+//! Do two builds work together? `tests/tools/compat/run` builds this program in both trees, and starts it.
+//!
+//! `trials`, `services`, `routers` and `recalls` list what is tried, and `process` runs the programs. `typed` has
+//! programs that use only what the first release has. `typed_services` needs commit cbebb1c, which also brought the
+//! feature `websocket`; so that feature tells the two apart.
+
+#![allow(clippy::print_stdout, reason = "the program reports, and its parts talk through pipes")]
+
+mod process;
+mod recalls;
+mod routers;
+mod services;
+mod trials;
+mod typed;
+#[cfg(feature = "websocket")]
+mod typed_services;
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use process::{Build, Outcome};
+use trials::Trial;
+
+fn main() -> ExitCode {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let outcome = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["try", "first", old, new] => try_all(&trials::ALL, Path::new(old), Path::new(new)),
+        ["try", "services", old, new] => {
+            let trials = [&trials::ALL[..], &services::ALL, &routers::ALL].concat();
+            try_all(&trials, Path::new(old), Path::new(new))
+        }
+        ["try", "recalls", old, new] => {
+            let trials = [&trials::ALL[..], &services::ALL, &routers::ALL, &recalls::ALL].concat();
+            try_all(&trials, Path::new(old), Path::new(new))
+        }
+        #[cfg(feature = "websocket")]
+        ["services", program] => typed_services::run(program),
+        ["ask"] => typed::ask(),
+        ["answer"] => typed::answer(),
+        ["refuse", role] => typed::refuse(role == "subscriber"),
+        _ => Err("start this program with tests/tools/compat/run".into()),
+    };
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn try_all(trials: &[(&str, Trial)], old: &Path, new: &Path) -> Outcome {
+    let mut failures = 0;
+    for (name, trial) in trials {
+        for (direction, from, to) in [("old to new", old, new), ("new to old", new, old)] {
+            let home = tempfile::tempdir()?;
+            match trial(&Build::new(from, home.path()), &Build::new(to, home.path())) {
+                Ok(()) => println!("ok     {direction}  {name}"),
+                Err(error) => {
+                    println!("FAILS  {direction}  {name}: {error}");
+                    failures += 1;
+                }
+            }
+        }
+    }
+
+    let total = 2 * trials.len();
+    if failures > 0 {
+        return Err(format!("{failures} of {total} trials have failed").into());
+    }
+    println!("all {total} trials hold");
+    Ok(())
+}
