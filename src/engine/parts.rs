@@ -134,6 +134,11 @@ pub fn while_watching<R>(engine: &Engine, work: impl FnOnce() -> R) -> R {
     result
 }
 
+/// Has the engine's timer thread wake a waker after a time. Returns false if the system refuses that thread.
+pub fn wake_after(time: std::time::Duration, waker: std::task::Waker) -> bool {
+    crate::sync::wake_after(time, waker)
+}
+
 /// Returns how many shards have memory: also those that were absorbed, and that a handle still names.
 pub fn shard_count(engine: &Engine) -> usize {
     engine.shard.shards().len()

@@ -235,16 +235,24 @@ async fn messages_arrive_in_order_before_and_after_a_lane_is_freed() {
     const LANE_BYTES: isize = 8 << 20;
     let nodes = two_nodes();
     let mut route = Route::open(nodes.each_ref(), "sparse", 1 << 20).await;
-    route.carry(&0_u64, 1, drop).await;
-    for number in 1..4 {
+    let carry_in_order = async |route: &mut Route<u64>, round: u64| {
+        let numbers = 100 * round..100 * (round + 1);
+        assert_eq!(route.sender.send_batch_async(numbers.clone()).await.ok(), Some(100));
+        for number in numbers {
+            assert_eq!(route.receiver.recv_async().await.unwrap().1, number);
+        }
+    };
+
+    carry_in_order(&mut route, 0).await;
+    for round in 1..4 {
         let (before, began) = (owned_bytes(), Instant::now());
         while before - owned_bytes() < LANE_BYTES / 2 {
             assert!(began.elapsed() < Duration::from_secs(10), "the lane stays");
             assert_eq!(route.receiver.try_recv(), Err(TryRecvError::Empty));
             tokio::task::yield_now().await;
         }
-        route.carry(&number, 100, |message| assert_eq!(message, number)).await;
+        carry_in_order(&mut route, round).await;
     }
     route.settle().await;
-    assert_eq!(route.topic.stats().subscribers[0].handled, 301);
+    assert_eq!(route.topic.stats().subscribers[0].handled, 400);
 }

@@ -1,12 +1,15 @@
 //! A waiter pays for its own wait: no sender of another channel claims a number, or runs a pass, for it.
 
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::task::Wake;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mainspring::{Engine, Receiver, Sender, Seq, parts};
 
-use crate::support::executors::{block_on, counter, poll_once, poll_until_asleep};
+use crate::support::executors::{Counter, block_on, counter, poll_once, poll_until_asleep};
 use crate::support::{seq, to_the_end, until, until_kicked_since};
 
 const FAR: Seq = Seq::new(u64::MAX / 2);
@@ -240,21 +243,56 @@ fn a_stage_behind_a_reserved_message_is_not_woken_by_other_channels() {
     assert_eq!(block_on(receiving).unwrap().1, 7);
 }
 
-/// One by one, the timer would need 50 s for them.
+/// Counts milliseconds on the engine's timer thread, until a waiter is woken. It misses the time in which that thread
+/// does not run, so a busy machine does not raise the count.
+struct Stopwatch {
+    ticks: AtomicUsize,
+    waiter: Arc<Counter>,
+    wakes_before: usize,
+}
+
+impl Stopwatch {
+    fn has_stopped(&self) -> bool {
+        self.waiter.count() > self.wakes_before
+    }
+}
+
+impl Wake for Stopwatch {
+    fn wake(self: Arc<Self>) {
+        if !self.has_stopped() {
+            self.ticks.fetch_add(1, SeqCst);
+            assert!(parts::wake_after(Duration::from_millis(1), self.into()));
+        }
+    }
+}
+
+/// The timer wakes twice as many waiters after each two intervals of 1 ms. So it needs 30 intervals, and not 50,000.
 #[test]
 fn many_tasks_that_are_not_polled_delay_another_waiter_little() {
+    const TICKS_MAX: usize = 35;
     to_the_end(|| {
         let engine = Engine::new();
         let (clock, (waker, wakes)) = (engine.clock(), counter());
         let mut stale: Vec<_> = (0..50_000).map(|_| clock.reached(FAR)).collect();
         stale.iter_mut().for_each(|reached| poll_until_asleep(reached, &waker));
         let before = wakes.count();
+
+        // The waiter for the highest number is woken last.
+        let (last_waker, waiter) = counter();
+        let mut last = clock.reached(seq(FAR.get() + 1));
+        poll_until_asleep(&mut last, &last_waker);
+        let wakes_before = waiter.count();
+        let stopwatch = Arc::new(Stopwatch { ticks: AtomicUsize::new(0), waiter, wakes_before });
+
+        // The traffic asks the first task to watch, and its last poll leaves that to the timer.
         let mut traffic = Traffic::new(&engine);
         traffic.run();
+        assert!(!stopwatch.has_stopped());
         assert!(poll_once(&mut stale[0], &waker).is_pending());
 
-        let began = Instant::now();
-        until(|| wakes.count() >= before + stale.len());
-        assert!(began.elapsed() < Duration::from_secs(25));
+        stopwatch.wake_by_ref();
+        until(|| stopwatch.has_stopped() || stopwatch.ticks.load(SeqCst) > TICKS_MAX);
+        assert!(stopwatch.ticks.load(SeqCst) <= TICKS_MAX, "the last waiter is woken too late");
+        assert!(wakes.count() >= before + stale.len());
     });
 }

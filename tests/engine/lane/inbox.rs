@@ -9,7 +9,7 @@ use mainspring::{Engine, HeldUp, RecvError, RecvTimeoutError, Seq, TryRecvError,
 
 use crate::send::groups::{numbered, take};
 use crate::support::executors::block_on;
-use crate::support::{by_hand_with, engines, repeats, seq, to_the_end};
+use crate::support::{by_hand_with, engines, repeats, seq, to_the_end, until};
 
 /// Each message is a run of its own, and the inbox has one entry.
 #[test]
@@ -110,21 +110,22 @@ fn run_until_idle_waits_for_a_held_shard_and_pass_does_not() {
         let group = engine.group();
         let (rx, mut all) = (group.subscribe(), group.broadcaster());
         let (tell, told) = mpsc::channel();
+        let has_begun = AtomicBool::new(false);
         thread::scope(|scope| {
-            let waiting = parts::hold_shard(&rx.address(), || {
+            let (waiting, early) = parts::hold_shard(&rx.address(), || {
                 all.send(7).unwrap();
                 scope.spawn(|| engine.pass()).join().unwrap();
                 let waiting = scope.spawn(|| {
+                    has_begun.store(true, SeqCst);
                     engine.run_until_idle();
                     tell.send(engine.clock().now()).unwrap();
                 });
-                // A sweep may have reserved the number. The call must not return without one.
-                if let Ok(clock) = told.recv_timeout(Duration::from_millis(50)) {
-                    tell.send(clock).unwrap();
-                }
-                waiting
+                // No event shows that the call waits. A slow thread cannot make this fail.
+                until(|| has_begun.load(SeqCst));
+                (waiting, told.recv_timeout(Duration::from_millis(50)).ok())
             });
             waiting.join().unwrap();
+            assert_eq!(early, None, "the call has returned while the shard was held");
         });
         assert_eq!(told.recv(), Ok(seq(1)));
     });

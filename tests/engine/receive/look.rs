@@ -7,6 +7,8 @@ use mainspring::{Engine, Event, Group, Merge, Notice, Receiver, Seq, parts};
 use crate::support::executors::block_on;
 
 /// Each message is sent when the receiver has read the one before. Now and then a pass serves other lanes.
+///
+/// Only a `Sender` reserves its own numbers. The stamped calls of a broadcaster or an outbox wait for a pass.
 #[test]
 fn single_messages_need_no_pass_in_any_form() {
     const COUNT: u64 = 640;
@@ -24,7 +26,9 @@ fn single_messages_need_no_pass_in_any_form() {
         |rx| message_of(block_on(rx.recv_event_async()).unwrap()),
     ];
     for (form, receive) in forms.iter().enumerate() {
-        for kind in ["sender", "progress", "behind", "broadcaster", "outbox"] {
+        for kind in
+            ["sender", "stamped", "stamped async", "progress", "behind", "broadcaster", "outbox"]
+        {
             let engine = Engine::new();
             let group = engine.group();
             let mut rx = group.subscribe();
@@ -66,6 +70,14 @@ fn source_of_kind(
         "broadcaster" => {
             let mut all = group.broadcaster();
             Box::new(move |value| all.send(value).unwrap())
+        }
+        "stamped" => {
+            let mut tx = engine.sender(&rx.address()).unwrap();
+            Box::new(move |value| _ = tx.send_stamped(value).unwrap())
+        }
+        "stamped async" => {
+            let mut tx = engine.sender(&rx.address()).unwrap();
+            Box::new(move |value| _ = block_on(tx.send_stamped_async(value)).unwrap())
         }
         "outbox" => {
             let mut out = engine.outbox();

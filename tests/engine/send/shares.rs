@@ -227,13 +227,25 @@ fn what_an_ended_outbox_leaves_to_overflow_queues_is_received_in_order() {
     }
     drop(out);
     engine.run_until_idle();
-    let mut all = BTreeSet::new();
-    for member in members.iter_mut().chain([&mut alone]) {
-        let received: Vec<_> = member.messages().collect();
+
+    let in_order = |receiver: &mut Receiver<u64>| {
+        let received: Vec<_> = receiver.messages().collect();
+        assert!(received.is_sorted_by(|one, next| one.0 < next.0), "{received:?}");
         assert!(received.iter().all(|&(seq, value)| seq.get() == value + 1), "{received:?}");
-        all.extend(received.into_iter().map(|(_, value)| value));
+        Vec::from_iter(received.into_iter().map(|(_, value)| value))
+    };
+    assert_eq!(in_order(&mut alone), Vec::from_iter((1..60).step_by(4)));
+
+    // Each member has each broadcast. Exactly one member has a message that was sent in turn or by key.
+    let mut shared = Vec::new();
+    for member in &mut members {
+        let (broadcasts, share): (Vec<_>, Vec<_>) =
+            in_order(member).into_iter().partition(|value| value % 4 == 0);
+        assert_eq!(broadcasts, Vec::from_iter((0..60).step_by(4)));
+        shared.extend(share);
     }
-    assert_eq!(all.len(), 60);
+    shared.sort_unstable();
+    assert_eq!(shared, Vec::from_iter((0..60).filter(|value| value % 4 >= 2)));
 }
 
 #[test]
