@@ -14,6 +14,14 @@
 //! [profile.test]
 //! opt-level = 3
 //! ```
+//!
+//! - **Make a new engine in each execution**, and let every thread end.
+//! - **Keep it small**: lanes and inboxes of one or two slots, at most two threads besides the first, a few messages,
+//!   two preemptions. Three messages in place of one cause ten times as many executions.
+//! - **Every wait has to end.** A model has no time, so a call with a time-out waits without one. `Drive::Thread` and
+//!   tasks (`loom::future::block_on`) work, too.
+//! - **A failing model** stops midway, and the destructors that then run may abort the process. The line after the
+//!   first `panicked at` says what failed.
 
 pub mod ledger;
 

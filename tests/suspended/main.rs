@@ -6,6 +6,8 @@
 //! [`calls`] has the calls, [`scene`] the channel, and [`stepping`] and [`breakpoint`] the suspension. Linux on x86-64.
 //!
 //! [`races`] is a second test, which suspends several calls at once.
+//!
+//! On a system that allows no breakpoints, `all` steps to each instruction, and takes up to an hour.
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", not(loom)))]
 #![expect(unsafe_code, reason = "the trap flag, and the handler of its signal")]

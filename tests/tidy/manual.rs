@@ -21,7 +21,9 @@ fn names_in_docs() -> Vec<String> {
 
 pub(super) fn pages() -> Vec<File> {
     let in_docs = names_in_docs().into_iter().map(|name| format!("docs/{name}"));
-    let readmes = ["README.md", "loom-tests/README.md"].map(String::from);
+    let readmes =
+        ["README.md", "docs/examples/README.md", "loom-tests/README.md", "tests/README.md"]
+            .map(String::from);
     in_docs.chain(readmes).map(|path| File::read(&path)).collect()
 }
 
@@ -231,7 +233,7 @@ fn every_file_that_the_manual_names_exists() {
 }
 
 fn tests_of_promises() -> String {
-    let page = File::read("docs/verification.md").text;
+    let page = File::read("tests/README.md").text;
     page.split_once("| promise | kept by |").unwrap().1.to_owned()
 }
 
@@ -246,17 +248,17 @@ fn each_promise_has_its_tests() {
     assert_eq!(labels(promises, "- **"), labels(&tests_of_promises(), "| "));
 }
 
-/// A test is named as `file::test`, such as `promises::o1_dense` and `loom::o5_clock_safety`.
+/// A test is named by its module, such as `whole::promises::o1_dense` and `loom::o5_clock_safety`.
 #[test]
 fn every_test_that_the_manual_names_exists() {
     let files = files();
     let mut named = 0;
     for quoted in tests_of_promises().split('`').skip(1).step_by(2) {
-        let Some((place, test)) = quoted.split_once("::") else { continue };
+        let Some((place, test)) = quoted.rsplit_once("::") else { continue };
         let is_name = |word: &str| {
             word.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
         };
-        if !is_name(place) || !is_name(test) {
+        if !place.split("::").all(is_name) || !is_name(test) {
             continue;
         }
         named += 1;
@@ -270,12 +272,16 @@ fn every_test_that_the_manual_names_exists() {
             }
             _ => {
                 let path = file.path.strip_prefix("tests/").unwrap_or("");
-                let rest = path.strip_prefix("engine/").unwrap_or(path).strip_prefix(place);
-                let is_there = rest.is_some_and(|rest| rest.starts_with(['.', '/']));
+                let path = path.strip_prefix("engine/").unwrap_or(path).trim_end_matches(".rs");
+                let module = path.replace('/', "::") + "::";
+                let is_inline = place
+                    .strip_prefix(&module)
+                    .is_some_and(|inner| file.text.contains(&format!("mod {inner} {{")));
+                let is_there = is_inline || module.starts_with(&format!("{place}::"));
                 is_there && file.text.contains(&format!("fn {test}("))
             }
         });
-        assert!(exists, "docs/verification.md names {quoted}, which does not exist");
+        assert!(exists, "tests/README.md names {quoted}, which does not exist");
     }
-    assert!(named >= 50, "docs/verification.md names {named} tests only");
+    assert!(named >= 50, "tests/README.md names {named} tests only");
 }

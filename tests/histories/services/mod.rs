@@ -8,6 +8,8 @@
 //! | `parcel` | the message, which notes each send to a worker |
 //! | `player` | a subscriber, a worker or a server |
 //! | `script` | the choice of the steps |
+//!
+//! These histories use no `capacity_bytes`, no `require_pool` and no `Ask::within`, which reads the real time.
 
 mod endpoints;
 mod parcel;

@@ -12,6 +12,9 @@
 //! | [`round`], [`sending`], [`receiving`] | the threads that carry a plan out |
 //! | [`history`], [`rules`] | what has happened, and whether it was allowed |
 //! | [`scheduler`], [`traps`] | how the threads are paused |
+//!
+//! The test needs objdump. It runs on one core, so it shows no fault of a memory ordering. A seed fixes the calls and
+//! the pauses, but the kernel decides when a woken thread runs.
 
 mod history;
 mod plan;
