@@ -184,7 +184,9 @@ fn the_guide_has_its_program_and_names_only_what_there_is() {
     let (guide, header) = (fs::read_to_string(path("docs/c.md")).unwrap(), generated());
     assert!(guide.contains(&fs::read_to_string(path("tests/c/clock.c")).unwrap()));
     let server = fs::read_to_string(path("tests/c/serve.c")).unwrap();
-    assert!(guide.contains(&server[server.find("static sigset_t").unwrap()..]));
+    let start = server.find("static sigset_t").unwrap();
+    let end = server.find("\nstatic void serve_until").unwrap();
+    assert!(guide.contains(&format!("```c\n{}```", &server[start..end])));
     for word in guide.split(|c: char| !c.is_ascii_alphanumeric() && c != '_') {
         assert!(!word.to_lowercase().starts_with("mainspring_") || header.contains(word), "{word}");
     }

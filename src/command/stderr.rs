@@ -3,6 +3,9 @@
 //! A message waits until it is written, so that it keeps its place among the lines of standard output. It does not wait
 //! while standard error is blocked. The log and the progress bars never wait. A full queue drops lines, and a warning
 //! with their count takes their place.
+//!
+//! A command that has finished waits until its messages are written; after a signal, for one second at most. The
+//! programs of `--exec` write to standard error directly, so they can still block there.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};

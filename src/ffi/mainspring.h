@@ -9,6 +9,9 @@
  *   pending, ask, server, request, observer, exposer, stream, sink.
  * - A function with `timeout_ms` and `waiter` waits: 0 does not, and MAINSPRING_FOREVER has no limit.
  *   The waiter may be NULL. With one, another thread can end the wait, and an event loop can take it over.
+ *   A wait costs least with MAINSPRING_FOREVER and no waiter.
+ * - The library starts one thread for each node, connector and listener, and temporary ones for timers and name
+ *   lookups. They block all signals except those of a crash, so a signal always reaches a thread of the program.
  */
 
 #ifndef MAINSPRING_H
@@ -777,6 +780,9 @@ enum mainspring_status mainspring_receiver_repeats(const struct mainspring_recei
  * Gives a job back to its pool, which repeats it at once. `seq` is that of the job's event. Returns
  * MAINSPRING_INVALID_ARGUMENT if the job is handled or given back already, or its publisher has gone. The caller keeps
  * the receiver. Never blocks. One thread.
+ *
+ * A job is repeated twice by default, and is undelivered after that. The handler of a batch cannot use its
+ * receiver, so a worker that gives jobs back receives them one by one.
  */
 enum mainspring_status mainspring_receiver_give_back(const struct mainspring_receiver *receiver, uint64_t seq);
 
@@ -803,6 +809,8 @@ enum mainspring_status mainspring_receiver_free(struct mainspring_receiver *rece
 /**
  * Sends a copy of the bytes, which stay the caller's. Blocks while the lane is full, and for a topic while there is no
  * subscriber. One thread.
+ *
+ * A channel stores a message of up to 64 bytes in its lane, and a longer one in the sender's arena of 1 MiB.
  */
 enum mainspring_status mainspring_sender_send(const struct mainspring_sender *sender,
                                               const void *data,
@@ -813,6 +821,9 @@ enum mainspring_status mainspring_sender_send(const struct mainspring_sender *se
 /**
  * Sends a copy of the bytes to all subscribers of a topic, and in each pool to the worker that the key selects. The
  * key and the bytes stay the caller's. Blocks while the lane is full, or there is no subscriber. One thread.
+ *
+ * A key selects the same worker as in the commands, and as a slice of bytes in Rust. A Rust `str` is another key. A
+ * worker with the setting id keeps its keys over a restart.
  */
 enum mainspring_status mainspring_sender_send_keyed(const struct mainspring_sender *sender,
                                                     const void *key,

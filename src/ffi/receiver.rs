@@ -345,6 +345,9 @@ extern "C" fn mainspring_receiver_repeats(
 /// Gives a job back to its pool, which repeats it at once. `seq` is that of the job's event. Returns
 /// MAINSPRING_INVALID_ARGUMENT if the job is handled or given back already, or its publisher has gone. The caller keeps
 /// the receiver. Never blocks. One thread.
+///
+/// A job is repeated twice by default, and is undelivered after that. The handler of a batch cannot use its
+/// receiver, so a worker that gives jobs back receives them one by one.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_receiver_give_back(
     receiver: Option<&mainspring_receiver>,

@@ -213,6 +213,8 @@ fn send_payloads(
 
 /// Sends a copy of the bytes, which stay the caller's. Blocks while the lane is full, and for a topic while there is no
 /// subscriber. One thread.
+///
+/// A channel stores a message of up to 64 bytes in its lane, and a longer one in the sender's arena of 1 MiB.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_sender_send(
     sender: Option<&mainspring_sender>,
@@ -229,6 +231,9 @@ extern "C" fn mainspring_sender_send(
 
 /// Sends a copy of the bytes to all subscribers of a topic, and in each pool to the worker that the key selects. The
 /// key and the bytes stay the caller's. Blocks while the lane is full, or there is no subscriber. One thread.
+///
+/// A key selects the same worker as in the commands, and as a slice of bytes in Rust. A Rust `str` is another key. A
+/// worker with the setting id keeps its keys over a restart.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_sender_send_keyed(
     sender: Option<&mainspring_sender>,

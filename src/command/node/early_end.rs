@@ -1,4 +1,6 @@
 //! What ends a command early: signals and refusals. SIGHUP may reload files instead.
+//!
+//! A command with nothing to reload leaves SIGHUP ignored, as under `nohup`.
 
 use std::io::Read;
 use std::sync::atomic::{AtomicBool, Ordering};

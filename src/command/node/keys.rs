@@ -21,6 +21,10 @@ const KEY_FILE_MAX: u64 = 16 << 20;
 pub(super) struct KeyArgs {
     /// File with the cluster's secret, or with the old and the new one; SIGHUP reads it again. The
     /// variable MAINSPRING_SECRET can have the secret itself
+    ///
+    /// The file is UTF-8, or UTF-16 with a byte order mark. SIGHUP reloads secrets and certificates also under
+    /// nohup. It ends the command instead if the terminal has closed, or if one of the files is a pipe, which cannot
+    /// be read twice.
     #[arg(long, value_name = "FILE", conflicts_with = "cert")]
     secret_file: Option<PathBuf>,
 

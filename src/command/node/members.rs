@@ -25,6 +25,8 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// Show the nodes of the cluster, their topics and versions, the broken links, and which subscriber is behind.
 ///
 /// In a terminal the tables stay, with new figures every second. Elsewhere they are printed once.
+///
+/// Each node reports its own row. So a member that is not reached has no row, and a warning names it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
@@ -41,7 +43,8 @@ pub(crate) struct Args {
 }
 
 const AFTER_HELP: &str = r#"Columns:
-  version   the version of mainspring that a node runs; all releases before 0.1.1 are 0.1.0
+  version   the version of mainspring that a node runs; all releases before 0.1.1 are 0.1.0, and a
+            malformed version is `unknown`
   sent      messages that have left for the subscriber
   a second  the same, in the last second
   behind    messages that the subscriber has not handled, sent or not. A subscriber that stays

@@ -3,6 +3,8 @@
 //! A member is *doubtful* if it has no connection, or a subscriber of it is behind and handles nothing. A connection
 //! outlasts its link by the idle timeout, and a subscriber may only be slow. So a doubtful member is asked for its
 //! statistics, and is named only if it does not answer.
+//!
+//! The note comes after about five seconds, also with `--quiet`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;

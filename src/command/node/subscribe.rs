@@ -25,7 +25,7 @@ const PREFETCH_MAX: usize = 1 << 16;
 /// Print the lines that are sent to a topic, on this machine and others.
 ///
 /// It runs until Ctrl-C, and gets what is sent from its start on. A warning stands in the place of lines that are
-/// missing.
+/// missing. After a signal, the command has a second to print what was sent to it.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples and exit codes.")]
 pub(crate) struct Args {
@@ -49,6 +49,8 @@ pub(crate) struct Args {
     retained: bool,
 
     /// Share the lines with the other workers of this pool, instead of getting all of them
+    ///
+    /// The unprinted lines of a lost worker go to another one, twice at most, and are undelivered after that.
     #[arg(long, value_name = "NAME")]
     pool: Option<String>,
 
@@ -57,6 +59,10 @@ pub(crate) struct Args {
     id: Option<String>,
 
     /// Most lines of one publisher that this worker holds and has not printed [default: 64]
+    ///
+    /// A line in a pipe counts as printed, even if the program behind the pipe has not read it. The publisher can
+    /// recall waiting lines for another worker, but not the lines that this worker is writing, which can be its
+    /// whole prefetch. So give 1 if the output can block.
     #[arg(long, value_name = "N", requires = "pool", value_parser = number(1..=PREFETCH_MAX))]
     prefetch: Option<usize>,
 

@@ -44,6 +44,9 @@ pub(crate) struct Args {
     files: Vec<PathBuf>,
 
     /// Number of receivers: each has a file in DIR or a command; otherwise they share standard output
+    ///
+    /// There can be 1,024. Each input and output file takes a file descriptor, and each command takes three. The run
+    /// raises the soft limit on open files, or names the hard one.
     #[arg(short = 'n', long, value_name = "N", default_value = "1", value_parser = number(1..=1024_usize))]
     pub(super) receivers: usize,
 
@@ -55,6 +58,16 @@ pub(crate) struct Args {
     pub(super) fields: FieldArgs,
 
     /// Feed each receiver's lines to a shell command; {} is the receiver's number, from 1
+    ///
+    /// If a command fails or leaves input unread, the other commands still get the lines that were already read. The
+    /// summary counts the lines that were written to a command's pipe, which a failed command may not have read.
+    ///
+    /// The output of a single command is passed on unchanged. Several commands must print text, in lines of at most
+    /// --max-line; compressed output is an error. With --csv and --tsv, each command gets the header, and a printed
+    /// record with quoted line breaks stays whole. The commands write to standard error directly.
+    ///
+    /// The run waits for a background process that keeps a command's standard output open. If the command has
+    /// failed, that wait ends after a few seconds without output.
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["out", "force"])]
     pub(super) exec: Option<OsString>,
 
@@ -63,10 +76,16 @@ pub(crate) struct Args {
     pub(super) keep_going: bool,
 
     /// Directory for the outputs, receiver-0001.tsv and so on [default: standard output]
+    ///
+    /// Plain lines go to .txt files, or to .csv, .tsv or .jsonl files with the option of that name. The format json
+    /// writes .jsonl files.
     #[arg(short, long, value_name = "DIR")]
     pub(super) out: Option<PathBuf>,
 
     /// Replace the files of an earlier run in DIR
+    ///
+    /// These are receiver-NNNN.tsv and .jsonl; with --csv, --tsv, --jsonl or --format plain also .csv and .txt. A
+    /// run that cannot start leaves them as they were.
     #[arg(short, long, requires = "out", action = ArgAction::SetTrue)]
     pub(super) force: bool,
 
@@ -91,16 +110,30 @@ pub(crate) struct Args {
     pub(super) open: usize,
 
     /// Maximum length of a line, in bytes
+    ///
+    /// It also applies to a record of a table, and can be 1 GiB at most.
     #[arg(long, value_name = "SIZE", default_value = "16MiB", value_parser = size_within(1, LINE_MAX))]
     pub(super) max_line: u64,
 
     /// Maximum size of all lines in memory; a longer line is sent alone
+    ///
+    /// The write buffers take up to 32 MiB more. Each open zstd input also needs its window, which mostly has 2 to 8
+    /// MiB, and at most 128 MiB.
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = size_within(MIB / 16, 1 << 40))]
     pub(super) memory: u64,
 }
 
 const AFTER_HELP: &str = "\
 A SIZE is in bytes, KiB, MiB or GiB: 512K and 512KiB are 524288.
+
+Input, as recognized by its first 4 KiB:
+  UTF-16      Without a byte order mark, over a quarter of the characters must be ASCII.
+  gzip, zstd  Damaged data is an error. Zero padding is skipped behind a checksum.
+  a hole      NUL bytes before the text, as logrotate's copytruncate leaves them, are skipped with a
+              warning, however many they are. Line 1 can then be the rest of a line.
+  CRLF        The CR stays, and is never part of a key. In a table, a CR alone becomes LF.
+  not text    Other NUL bytes, zip, xz, UTF-32, and a log whose lines end in CR alone are refused
+              with --csv, --tsv, --jsonl, --exec or --format plain. Otherwise they get a warning.
 
 Distribution (--by):
   hash         Lines with equal keys go to the same receiver, in every run, as long as --receivers
@@ -114,6 +147,7 @@ Output (--format):
   tsv    Sequence number, file, line number and text, separated by tabs. The text comes last and is
          unchanged. In a file name, tab, newline, return and backslash are \\t, \\n, \\r and \\\\.
   json   {\"seq\":1,\"file\":\"a.log\",\"line\":1,\"text\":\"...\"}, one object per line.
+         The CR of a CRLF is left out.
          A line that is not UTF-8 has \"base64\" instead of \"text\".
          A file name that is not UTF-8 has \"file_base64\" instead of \"file\".
 
@@ -121,6 +155,8 @@ Output (--format):
   The sequence numbers are one order over all files. The lines of one file keep their order. Lines
   of different files are in the order in which they were read; only --in-order fixes that.
   Sequence numbers rise in each output, also if several receivers share standard output.
+  A header has the sequence number 0. A last line without a line feed gets one.
+  A line waits in a write buffer for 50 ms at most, plus 1 ms for each output.
 
 Commands (--exec):
   /bin/sh runs COMMAND once for each receiver, with the lines on its standard input. {} and
@@ -134,6 +170,7 @@ Summary, at the end, on standard error:
   last seq         the sequence number of the last of them
   clock            the output has every line for this receiver up to this sequence number
   total            what was written; a broadcast counts each line once for each receiver
+  Summary and progress bar are hidden if standard output is a pipe and standard error a terminal.
 
 Examples:
   mainspring route -n 8 -k customer --csv -o parts orders.csv      CSV files, each with the header
@@ -157,7 +194,8 @@ Exit codes:
   129  hung up (SIGHUP)
   130  interrupted (Ctrl-C)
   143  terminated (SIGTERM). After each signal the lines that were already read are still written;
-       a second Ctrl-C or SIGTERM ends the run at once
+       a second Ctrl-C, or a second SIGTERM, ends the run at once. An ignored SIGINT or SIGHUP stays
+       ignored
   141  the reader of standard output has closed it, as `head` does. There is no summary, because it
        is not known how much the reader took";
 

@@ -42,6 +42,8 @@ pub(crate) struct Args {
     file: Option<PathBuf>,
 
     /// Offer the whole input as one state [default for a regular file with JSON over several lines]
+    ///
+    /// An empty input is an error.
     #[arg(long, conflicts_with = "table")]
     whole: bool,
 
@@ -53,6 +55,9 @@ pub(crate) struct Args {
     table: TableArgs,
 
     /// End with the input, when the last state has arrived
+    ///
+    /// A state has arrived when an observer's node has confirmed it. An empty input has no state, and the command
+    /// exits with 0 unless --whole is given.
     #[arg(long)]
     exit: bool,
 

@@ -98,6 +98,9 @@ pub(crate) struct ExchangeArgs {
     contracts_max: usize,
 
     /// Names of nodes, with commas: exposers work only with a majority of them; the same on all nodes
+    ///
+    /// Start each voter with its --name. Each command that uses objects needs the same --voters and --lease, also
+    /// `mainspring objects`.
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = voter, help_heading = "Cluster")]
     voters: Vec<String>,
 

@@ -27,6 +27,10 @@ use crate::command::values::{number, time};
 ///
 /// It runs until Ctrl-C, and prints the newest state whenever that changes. States that come faster than they are
 /// printed are passed over.
+///
+/// Each state is printed once, also when the home changes. An exposer that has reconnected publishes its state anew,
+/// so that state is printed again. With --tag alone, each line of a state begins with the object, its tags and a
+/// tab, and a warning says if ended objects may be missing.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples and exit codes.")]
 pub(crate) struct Args {
@@ -38,6 +42,9 @@ pub(crate) struct Args {
     json: bool,
 
     /// End after this many states
+    ///
+    /// A state that arrives stale counts. A state that --json prints again, because its freshness or its version has
+    /// changed, does not count.
     #[arg(short, long, value_name = "N", value_parser = number(1_u64..))]
     count: Option<u64>,
 

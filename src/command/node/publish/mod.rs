@@ -73,10 +73,21 @@ pub(crate) struct Args {
 
     /// Number of subscribers to wait for; with 0, a line that finds none running is undelivered or
     /// retained [default: 1, or 0 with --retain]
+    ///
+    /// Each worker of a pool counts. The command also waits for all subscribers that already run, and three seconds
+    /// for a silent address of --join. If a member does not answer within --timeout, or else 15 seconds, the command
+    /// names it, goes on, and exits with 1.
     #[arg(short, long, value_name = "N", value_parser = number(0_usize..))]
     wait_for: Option<usize>,
 
     /// Keep the last N lines for `mainspring subscribe --retained`, and stay after the input has ended
+    ///
+    /// The command stays until a signal or --timeout, and never exits with 0. It does not stay after an error of its
+    /// input, or if a member has not answered at the start. Only broadcasts without --key are retained, and a worker
+    /// of a pool cannot ask for them.
+    ///
+    /// A line that finds no subscriber does not count as undelivered. A line that a subscriber gets and does not
+    /// print is undelivered, and stays retained.
     #[arg(long, value_name = "N", conflicts_with = "key", value_parser = number(1..=RETAIN_MAX))]
     retain: Option<usize>,
 
@@ -85,6 +96,9 @@ pub(crate) struct Args {
     retain_bytes: Option<u64>,
 
     /// What a subscriber causes that stays too far behind
+    ///
+    /// A subscriber is slow when it has stayed --unhandled-max bytes behind for --patience. After its input has
+    /// ended, the command still waits for the lines that a skipped subscriber holds; --timeout limits that wait.
     #[arg(long, value_name = "RULE", default_value = "wait")]
     slow: OnSlow,
 
@@ -93,14 +107,26 @@ pub(crate) struct Args {
     patience: Duration,
 
     /// How long a pool's lines wait after its last worker [default: 10s, or 0 with --wait-for 0]
+    ///
+    /// A full pool blocks the other subscribers meanwhile. Later lines go only to the other subscribers, with a
+    /// warning, and do not count as undelivered.
     #[arg(long, value_name = "TIME", value_parser = time_or_none)]
     linger: Option<TimeOrNone>,
 
     /// A pool that gets each broadcast line, however late its workers come; can be repeated
+    ///
+    /// The pool's lines wait from the start, and only --timeout ends that wait.
     #[arg(long, value_name = "NAME")]
     require_pool: Vec<String>,
 
     /// File for lines that may not have been handled [default: they are only counted]
+    ///
+    /// Each line is listed once, as soon as it is known to be undelivered. A broadcast is listed if any subscriber
+    /// lacks it. With several subscribers, the file is not in the order of the input.
+    ///
+    /// The file is emptied when the sending begins; a run that gives up earlier appends to it. If the input is a
+    /// pipe and the folder is not writable, the file is emptied at the first undelivered line, or when the run ends.
+    /// Do not feed that pipe from the file.
     #[arg(short, long, value_name = "FILE")]
     undelivered: Option<PathBuf>,
 
@@ -144,14 +170,16 @@ Distribution (--by):
   broadcast    Every line goes to every subscriber.
   hash         Lines with equal keys go to the same subscriber, as long as the subscribers stay the
                same.
-  round-robin  Each line goes to the next subscriber that has room.
+  round-robin  Each line goes to the next subscriber that has a free slot.
 
 A pool (`mainspring subscribe --pool`) counts as one subscriber, and gives each of its lines to one
-worker. --key selects that worker, also with --by broadcast.
+worker. --key selects that worker, also with --by broadcast. Without a key, it is the worker that
+holds the fewest lines.
 
 A line is undelivered if its subscriber ends before it has handled the line. The subscriber may have
 printed it all the same. The header of a table is not sent; it begins the file of --undelivered.
 After a signal, or a time-out on a pipe, an error names the last line that is sent or listed.
+A line above 1 MiB is undelivered, and a line above 16 MiB ends the command.
 
 Examples:
   echo hello | mainspring publish greetings             to every `mainspring subscribe greetings`

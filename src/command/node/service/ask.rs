@@ -39,10 +39,14 @@ pub(crate) struct Args {
     requests: RequestArgs,
 
     /// Time limit of each request, and of the wait for servers, as 5, 200ms or 2m
+    ///
+    /// There is no limit by default.
     #[arg(short, long, value_name = "TIME", value_parser = time)]
     timeout: Option<Duration>,
 
     /// Number of servers to wait for; with 0, a request fails if none is running
+    ///
+    /// With keys, the command also waits for all running servers, and warns of members that do not answer.
     #[arg(short, long, value_name = "N", default_value = "0", value_parser = number(0_usize..))]
     wait_for: usize,
 
@@ -62,6 +66,10 @@ pub(crate) struct Args {
 const AFTER_HELP: &str = "\
 The answers are printed in the order of the requests, each with a line feed. A failed request has a
 line on standard error instead, and the next ones are sent all the same.
+
+After a signal, the command sends no further request. It prints each answer that has arrived, and
+names each other open request as one that may have run. If its output is not read for three seconds,
+it may give up the remaining answers, and then says so.
 
 With --json:
   {\"request\":1,\"text\":\"...\"}

@@ -1,4 +1,7 @@
 //! Names the other services of the cluster, for a user who may have mistyped the name of one.
+//!
+//! The search can take three and a half seconds if a member is silent; `--timeout` shortens that. A topic with a
+//! pool named `servers` looks like a service, and is listed, too.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

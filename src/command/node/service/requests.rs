@@ -25,6 +25,9 @@ pub(super) struct RequestArgs {
     fields: FieldArgs,
 
     /// Send all of standard input as one request; without its last line feed, unless --raw is given
+    ///
+    /// An empty input is a request, too. For binary data, give --raw here and to `mainspring serve`: the answer is
+    /// then printed without a line feed.
     #[arg(long, conflicts_with_all = ["request", "key", "jsonl", "table"])]
     whole: bool,
 

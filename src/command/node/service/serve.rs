@@ -35,6 +35,9 @@ pub(crate) struct Args {
     service: String,
 
     /// The program and its arguments: the rest of the command line. No shell reads them
+    ///
+    /// A run lasts until its standard output is closed, also by the program's background processes. The program
+    /// writes directly to the server's standard error. If an asker gives up, a run that has begun still finishes.
     #[arg(short = 'x', long, value_name = "PROGRAM", required = true)]
     #[arg(num_args = 1.., allow_hyphen_values = true)]
     exec: Vec<OsString>,
@@ -44,11 +47,15 @@ pub(crate) struct Args {
     id: Option<String>,
 
     /// Number of runs at once; with more than 1, the requests of a key can overlap
+    ///
+    /// The server holds as many requests of each asker.
     #[arg(short = 'P', long, value_name = "N", default_value = "1")]
     #[arg(value_parser = number(1..=PARALLEL_MAX))]
     parallel: usize,
 
     /// Kill a run after this time, as 5, 200ms or 2m
+    ///
+    /// The server kills the program's whole process group, and the asker gets an error.
     #[arg(short, long, value_name = "TIME", value_parser = time)]
     timeout: Option<Duration>,
 
@@ -67,10 +74,12 @@ pub(crate) struct Args {
 const AFTER_HELP: &str = "\
 The asker gets an error if the program cannot start, ends with another code than 0, or prints more
 than 1 MiB. The cause is a warning here, and the server goes on. No part of a request reaches the
-command line or the environment of the program.
+command line or the environment of the program. The asker gets neither the cause nor the output of a
+failed program. To pass a cause on, print it as the answer, and exit with 0.
 
 After a signal the server finishes the requests that it has. The last server of a service also takes
 those that wait at their askers by then. It kills the programs that still run after --grace.
+At a second Ctrl-C, or a second SIGTERM, the server exits at once and leaves them running.
 
 Examples:
   mainspring serve upper --exec tr a-z A-Z              for `mainspring ask upper hello`
@@ -80,7 +89,7 @@ Examples:
 
 Exit codes:
   1    an asker has removed the server
-  2    wrong usage
+  2    wrong usage, or the program is missing or may not be run
   3    the other nodes refuse this one: another secret, or its name is taken
   130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)";
 

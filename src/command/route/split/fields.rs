@@ -28,6 +28,10 @@ pub(crate) struct FieldArgs {
     delimiter: Option<String>,
 
     /// Read a JSON object a line; --key names its fields, or paths such as customer.id
+    ///
+    /// The key is the text of a string, or any other value as it is written; null is empty. A path may begin with a
+    /// dot, as in jq, and does not lead into arrays. Names may have dots, too. If a line has several matches, the
+    /// whole path as one name comes first, and then the inner objects, from the shortest name to the longest.
     #[arg(long, conflicts_with = "table")]
     pub(crate) jsonl: bool,
 
@@ -39,6 +43,9 @@ pub(crate) struct FieldArgs {
 #[command(group(ArgGroup::new("table").args(["csv", "tsv"])))]
 pub(crate) struct TableArgs {
     /// Read CSV with quoted fields; comma, semicolon, tab and | are recognized
+    ///
+    /// The first record, or Excel's line `sep=;` above it, decides the separator of all inputs. Empty rows and rows
+    /// of totals are records like any other. A quoted field that is not closed is an error.
     #[arg(long)]
     pub(crate) csv: bool,
 
@@ -51,10 +58,16 @@ pub(crate) struct TableArgs {
     no_quotes: bool,
 
     /// Read the first record as a header [default if a key names a column]
+    ///
+    /// Equal headers of other files are dropped, and a different one is an error. So is a column of the key that the
+    /// header lacks or has twice. If no column has exactly the given name, case and surrounding spaces do not count.
+    /// If a name is a number or has a comma, give the column's position.
     #[arg(long, requires = "table")]
     header: bool,
 
     /// Leave out the first N lines of each table, such as a title above the header
+    ///
+    /// Empty rows above a header need no option.
     #[arg(long, value_name = "N", requires = "table", value_parser = number(0_u64..))]
     skip: Option<u64>,
 }

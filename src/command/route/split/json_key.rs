@@ -29,6 +29,7 @@ impl JsonKey {
     }
 
     /// Returns the fields of the key: a string without its quotes and escapes, any other value as it is written.
+    /// A missing field and `null` are empty.
     pub(super) fn find<'a>(&mut self, text: &'a [u8], name: &str, line: u64) -> Vec<Cow<'a, str>> {
         let object = serde_json::from_slice(text).unwrap_or_else(|_| {
             if let Some(warnings) = self.warnings.take_if(|_| !text.trim_ascii().is_empty()) {
