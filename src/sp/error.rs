@@ -112,6 +112,32 @@ impl std::error::Error for Error {
 /// assert_eq!(stats.faults[&Fault::TooLarge], 1);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+///
+/// # Limits and bad input
+///
+/// | cause | option | `Fault` |
+/// |---|---|---|
+/// | a wrong handshake, or another protocol | | `Handshake`, `Mismatch` |
+/// | silence after connecting | `HandshakeTimeout` | `HandshakeTimeout` |
+/// | many silent connections: the oldest is closed | `MaxHandshakes` | `TooMany` |
+/// | many peers: the newest is closed | `MaxPipes` | `TooMany` |
+/// | a long message | `RecvMaxSize` | `TooLarge` |
+/// | a message that stops, or grows by less than 4 KiB in that time | `FrameTimeout` | `FrameTimeout` |
+/// | a web page of another origin | `WsOrigins` | `Origin` |
+/// | a broken frame or header | | `Malformed`, `Truncated` |
+/// | no file descriptor: a silent connection is closed, or accepting pauses | `RetryIvl` | `NoDescriptors` |
+///
+/// # What a WebSocket peer gets
+///
+/// | cause | the peer gets |
+/// |---|---|
+/// | another path or protocol, or a bad request | HTTP 400 |
+/// | a request that is too long, or of another version of HTTP | HTTP 414, 431 or 505 |
+/// | an origin that is not allowed | HTTP 403 |
+/// | another version of WebSocket | HTTP 426, with `Sec-WebSocket-Version: 13` |
+/// | the socket closes | close code 1000 |
+/// | a broken frame or header; text that is not UTF-8 | 1002; 1007 |
+/// | a message that stops; a long message; too many peers | 1008; 1009; 1013 |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Fault {

@@ -49,6 +49,10 @@ options! {
     /// The name of the socket's queue in the engine's statistics, if set before the first message. Default: `sp`.
     Name name: String = "sp".to_owned();
     /// How long a closed socket or endpoint goes on writing what is queued. Default: 1 s.
+    ///
+    /// If a peer has not closed by the end of the linger, a thread keeps its connection open. So a late answer causes
+    /// no reset, and what the system has taken still arrives. The thread ends when the peer closes or takes nothing for
+    /// 30 s. A process has at most 64 such threads, and does not wait for them.
     Linger linger: Duration = Duration::from_secs(1);
     /// How long `send` waits. Default: no limit.
     SendTimeout send_timeout: Option<Duration> = None;
@@ -59,6 +63,9 @@ options! {
     /// Pipes with a lower number are read first, from 1 to 16. Per endpoint. Default: 8.
     RecvPriority recv_priority: u8 = PRIORITY_DEFAULT;
     /// A pipe is full while it has more than this many bytes queued. Per endpoint. Default: 256 KiB.
+    ///
+    /// A pipe queues this many bytes and one more message, or one reply for each context of a REP, or 64 MiB of a raw
+    /// REP's replies.
     SendBuffer send_buffer: usize = 256 << 10;
     /// The receive queue is full with more than this many bytes, or with 256 messages. Default: 256 KiB.
     RecvBuffer recv_buffer: usize = 256 << 10;
@@ -89,6 +96,8 @@ options! {
     /// The socket refuses peers beyond this number. Default: 65,536.
     MaxPipes max_pipes: usize = 1 << 16;
     /// TCP probes a connection that was idle for this long; `None` never probes. Per endpoint. Default: 15 s.
+    ///
+    /// TCP does not probe while it retransmits, so then the system's limit applies: `net.ipv4.tcp_retries2` on Linux.
     TcpKeepAlive tcp_keep_alive: Option<Duration> = Some(Duration::from_secs(15));
     /// The time between two unanswered probes of TCP. Per endpoint. Default: 5 s.
     TcpKeepAliveIvl tcp_keep_alive_ivl: Duration = Duration::from_secs(5);

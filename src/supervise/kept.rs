@@ -32,6 +32,10 @@ use crate::{Event, Notice, Receiver, RecvError, Sender, Seq};
 ///
 /// The receiver's [progress](Receiver::progress) passes a message when it is finished or set aside, also if the
 /// receiver is a [stage](Receiver::stage). The publisher of a topic gets a message back that was set aside.
+/// If a message that was set aside is a job of a topic's pool, the publisher may first repeat it at another worker.
+///
+/// One child gets its messages in order. An overdue life keeps its one message and gets no further one, and the next
+/// life goes on without that message.
 ///
 /// ```
 /// use mainspring::supervise::{Child, Kept, Supervisor};

@@ -18,6 +18,12 @@ thread_local! {
 }
 
 /// A panic that was caught.
+///
+/// Data that the work shares with other threads is not rolled back, so a panic can leave it half updated.
+///
+/// If the destructor of a panic's payload panics, the first panic is reported, and the second payload is leaked. If a
+/// destructor panics during a panic, Rust aborts the process. With `panic = "abort"`, each panic ends the process
+/// without a report, while errors, stops and kills work as usual.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]

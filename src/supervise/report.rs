@@ -22,6 +22,16 @@ const FAILURES_SHOWN: usize = 8;
 pub struct DeviceID(NonZeroU64);
 
 /// The end of a device.
+///
+/// # Across nodes
+///
+/// The report of a device on another node carries the id of the local line, and has no [`failures`](Self::failures).
+/// The ids and sequence numbers in its causes are those of the other node. Each text is truncated at 4 KiB. A chain of
+/// causes keeps its 16 nearest ones, and the first cause.
+///
+/// Only the report crosses the network, so the remote device learns nothing through a link. A node has up to 10,000
+/// monitors at each other node. A monitor is freed on both nodes within a second after its last line, link and receiver
+/// have gone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -69,7 +79,13 @@ pub enum Reason {
     Returned,
     /// The work was asked to stop, and stopped in time.
     Stopped,
-    /// The work returned an error. This is the first 4 KiB of its text and its [causes](crate::supervise#errors).
+    /// The work returned an error. This is the first 4 KiB of its text and its causes.
+    ///
+    /// - An error of anyhow or eyre always keeps its causes: the text is that of `{:#}`.
+    /// - A `Box<dyn Error>` or an `io::Error` keeps them in a supervisor's child, and in `Device::run_thread`. So a
+    ///   child should return any other `std::error::Error` in a `Box<dyn Error>`.
+    /// - In all other cases, pass [`Reason::error_with_causes`] to `Device::manage_with`, `part_manage_with` or
+    ///   `run_thread_with`. With a function of your own, these methods also take an error without `Display`.
     Error(Arc<str>),
     /// The work or its destructor panicked.
     Panic(Panic),
@@ -104,8 +120,12 @@ pub enum Reason {
     },
     /// The device is [on another node](crate::supervise#monitors-across-nodes), and its end cannot be learnt any more.
     ///
-    /// One of the two nodes has ended or was declared dead, or the way between them stays cut.
+    /// One of the two nodes has ended or was declared dead, or the route between them stays cut.
     /// The device may still run.
+    ///
+    /// A route counts as cut after the `cut_timeout` of the monitor's node, 20 s by default. If the device ends before
+    /// its node does, the monitor gets the real reason: `leave` waits for its delivery, and dropping the node waits for
+    /// up to half a second.
     NodeLost {
         /// The name of the device's node.
         node: Arc<str>,

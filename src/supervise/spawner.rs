@@ -15,6 +15,9 @@ pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// [`Threads`] needs no runtime. The feature `tokio` makes `tokio::runtime::Handle` a spawner, and the feature `smol`
 /// adds `Smol`. For another executor, implement [`spawn`](Self::spawn). For virtual time, implement all three methods.
 ///
+/// `Line::stop_within` and the spawners without timers of their own share one timer thread. That thread starts on
+/// demand, and ends after a second without a timer.
+///
 /// ```
 /// use mainspring::supervise::{Child, Reason, Spawner, Supervisor, Task};
 ///

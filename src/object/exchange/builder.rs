@@ -99,6 +99,15 @@ impl ExchangeBuilder {
     }
 
     /// Sets whether the node offers to be the home of the cluster: [`Always`](HomeOffer::Always) by default.
+    ///
+    /// - A new node looks for a home for 300 ms before it becomes one, and for some seconds if an address or a peer has
+    ///   not answered. A node that cannot reach the home waits as long as its peers can.
+    /// - A command other than `router` becomes the home only if no other program offers itself.
+    /// - A new home takes a higher term, and waits up to 15 seconds for the contracts of the other nodes.
+    /// - A new home that was paused, or on the smaller side of a partition, may have old states. So it finds the
+    ///   previous home that most nodes had, and takes the states of those nodes.
+    /// - When a partition heals, the side with more nodes wins. Between equal sides, the home's offer decides, and then
+    ///   the higher term.
     pub fn home(mut self, offer: HomeOffer) -> Self {
         self.offer = offer;
         self
@@ -109,6 +118,12 @@ impl ExchangeBuilder {
     /// So a partition has exposers on one side at most. A node that is cut off ends its sinks within the time of the
     /// `lease`, which is at least 100 ms and at most an hour. The first election waits for that time, too. All nodes of
     /// a cluster need the same settings. See [the quorum](crate::object#a-quorum).
+    ///
+    /// - On a node that has lost the majority or its home, sinks refuse states with `SinkReason::NoQuorum`, and states
+    ///   are stale with `StaleReason::NoQuorum`.
+    /// - When the home changes, all sinks end. The next elections wait until the votes for the old home have expired.
+    /// - A voter waits for one lease after its start, because a vote from before a restart may still be valid.
+    /// - When a partition heals, the side with the majority of the voters wins, also against more nodes.
     ///
     /// ```
     /// # use {mainspring::{Engine, node::Node, object::*}, std::time::Duration};
@@ -140,6 +155,9 @@ impl ExchangeBuilder {
     }
 
     /// Returns the exchange of a node, which spans the cluster. A node has one, with the settings of the first call.
+    ///
+    /// A peer that breaks the protocol or a limit loses its contracts until it starts again, and the node has an event
+    /// `Refused`. No other peer is affected.
     pub fn of(self, node: &Node) -> Exchange {
         let shared = || Shared::new(node.engine(), self.limits, self.linger, self.quorum, None);
         let network = Network::of(node, self.offer, shared);

@@ -38,6 +38,11 @@ use crate::{AddressError, Cut, Engine};
 ///
 /// An object is named by `(tags, value)`, by `(value,)`, by a `serde_json::Value` or by an [`ObjectDescriptor`].
 ///
+/// Each exchange has a thread for its timers, which starts on demand, and ends after a second without a timer.
+///
+/// After the engine is closed, the next state is refused, and that ends all contracts, streams and sinks. A home then
+/// gives up its leadership.
+///
 /// ```
 /// use futures_util::StreamExt;
 /// use mainspring::object::{Exchange, JsonDeserializeState, JsonSerializeState, ObjectState};
@@ -59,6 +64,41 @@ use crate::{AddressError, Cut, Engine};
 ///
 /// The exchange writes states under its locks, and a write can run the engine's callbacks. So a callback of a
 /// [`Marker`](crate::Marker) may read states, and must not use or drop contracts, streams and sinks of the same engine.
+///
+/// # Blocking
+///
+/// Reading takes no lock, unless a stream has to wait. Changes of contracts take one lock of the exchange. A change for
+/// a tag holds it for all objects with that tag, and the table of names is rebuilt under it as it grows. Elected
+/// exposers and readers in the process go on meanwhile.
+///
+/// # From hakuban
+///
+/// | hakuban | here |
+/// |---|---|
+/// | `Exchange`, the four contracts, `with_capacity`, streams, sinks, the JSON traits | the same |
+/// | four builder types | `ContractBuilder`; `try_build` returns a descriptor's error |
+/// | `ObjectDescriptor`, `TagDescriptor` | `new` returns a `Result`; `json` and `tags` are methods; `1` equals `1.0` |
+/// | `version`, `with_version`: the wall clock | the exchange assigns the version; put your own into the data |
+/// | a state with a lower version is dropped in silence | versions only rise |
+/// | `synchronized`, `with_synchronized` | `freshness`, with a reason; drop the sink to make a state stale |
+/// | `format: Vec<String>` | `DataFormat` |
+/// | a deposed sink can write | it gets its state back |
+/// | the next sink comes when the last one is dropped | it comes when the last one has ended |
+/// | `HakubanStreamExt` | `ObjectStreamExt` |
+/// | `rebalance` has to be called, or memory is lost | the load evens out without it |
+/// | `#load-limit`, with a ramp | `with_limit`; call `TagExposeContract::set_limit` for a ramp |
+/// | `tokio_runtime::WebsocketListener`, `WebsocketConnector` | the same, in this module; they need no runtime |
+/// | its wire | **another one**: an exchange of hakuban and one of mainspring do not connect |
+/// | `#name` in the URL | `ConnectorBuilder::name` |
+/// | `#timeout`, `#keep-alive` in the URL | `ListenerBuilder::idle_timeout` |
+/// | a listener admits all | beyond loopback it needs tokens, or has to be open; it has TLS |
+/// | an exchange without a connection elects by itself | with a connector, only the root elects |
+/// | `hakuban-router`, with `--bind` and `--connect` | `mainspring router`, on one thread |
+/// | `--monitor-tag` | the page and the metrics of the router |
+/// | `snapshot`, monitor objects | `Exchange::snapshot`, `cluster_snapshot`, `mainspring objects` |
+/// | the first state is compressed | it is sent as it is |
+/// | the npm package | one of its own, with other names |
+/// | the C interface; Ruby | one of its own; none |
 #[derive(Clone)]
 pub struct Exchange {
     pub(super) shared: Arc<Shared>,
@@ -286,6 +326,9 @@ impl Exchange {
     ///
     /// The object has to stay alive from the cut to the call.
     ///
+    /// On a node that is not the home, a cut shows the states that had reached that node. Links skip states, so the
+    /// home may never have had this combination.
+    ///
     /// ```
     /// # use {futures_util::StreamExt, mainspring::object::*};
     /// # smol::block_on(async {
@@ -392,6 +435,9 @@ impl Exchange {
     ///
     /// Call this first, and then publish the state or a clone of it: an equal state with data of its own does not
     /// count. An exchange has one required state, so the next call replaces it.
+    ///
+    /// In a tree, the state has arrived when the root has delivered it to one of its clients that observes the object.
+    /// That client may be a router, with the observer below it. `mainspring expose --exit` succeeds by this rule.
     ///
     /// ```
     /// # #[cfg(feature = "net")] {

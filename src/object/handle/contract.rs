@@ -215,12 +215,41 @@ contract! {
     /// assert!(!standby.next().await.unwrap().has_ended());
     /// # });
     /// ```
+    ///
+    /// In an election, the contracts of one node for single objects have a common load. In a planned change, the
+    /// successor keeps its sink for as long as it needs for its first state. Only after five seconds can another
+    /// contract take its place, and each further successor has twice the time.
     ObjectExposeContract: EXPOSE => ObjectStateSink
 }
 
 contract! {
     /// Offers to expose all objects with a tag, and keeps none of them alive. Yields a sink each time that it is
     /// elected for one.
+    ///
+    /// The load of the contract is its number of objects. An exposer that works in a loop runs it in
+    /// [`for_each_till_next`](crate::object::ObjectStreamExt::for_each_till_next), so that the end of the sink cancels
+    /// it.
+    ///
+    /// ```rust
+    /// use futures_util::StreamExt;
+    /// use mainspring::object::*;
+    ///
+    /// #[tokio::main]
+    /// async fn main() {
+    ///     let exchange = Exchange::new();
+    ///     let squares = exchange.tag_expose_contract("square").with_limit(1000).build();
+    ///     tokio::spawn(squares.for_each_concurrent(None, |mut sink| async move {
+    ///         let square = sink.descriptor().json().as_f64().map(|number| number * number);
+    ///         if sink.publish(ObjectState::new(square).json_serialize()).is_ok() {
+    ///             while sink.next().await.is_some() {}
+    ///         }
+    ///     }));
+    ///
+    ///     let mut question = exchange.object_observe_contract((["square"], 12)).build();
+    ///     let answer = question.next().await.unwrap().next().await.unwrap();
+    ///     assert_eq!(answer.json_deserialize::<f64>().data, 144.0);
+    /// }
+    /// ```
     TagExposeContract: EXPOSE => ObjectStateSink
 }
 
@@ -229,6 +258,9 @@ impl TagObserveContract {
     ///
     /// The last states of 10,000 objects wait for a contract, and at most 64 MiB. Beyond that, the oldest ones are
     /// dropped. The contract's task is woken when the count grows.
+    ///
+    /// If an object ends and begins again while a link between nodes is behind, the contract may get only the newest
+    /// state. The earlier lives of that object are not counted.
     pub fn missed(&self) -> u64 {
         self.0.losses().missed
     }
@@ -239,6 +271,9 @@ impl TagObserveContract {
     ///
     /// Objects that came and went in such a gap are unknown, and [`missed`](Self::missed) does not count them. The
     /// contract's task is woken when the count grows.
+    ///
+    /// The home keeps the last state of an object that has ended until the observer's node has confirmed it. That state
+    /// is lost if the home dies first, or declares the node dead. Both count as a gap.
     pub fn gaps(&self) -> u64 {
         self.0.losses().gaps
     }

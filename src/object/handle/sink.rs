@@ -40,6 +40,15 @@ use crate::sync::{WakeUps, block_on, block_on_timeout};
 /// assert!(sink.next().await.is_none()); // stop: the object has no observer
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
+///
+/// # The last state in a cluster
+///
+/// The end of a sink sends its last state first. The node keeps that state until a home answers, and sends it again
+/// after a reconnect, or to the next home. A home that has declared the node dead meanwhile refuses it: see
+/// [`unconfirmed`](Self::unconfirmed).
+///
+/// `Node::leave` sends the last states, too, but waits for no new connection and no next home. It returns false if a
+/// last state has no answer.
 #[must_use = "dropping a sink resigns"]
 pub struct ObjectStateSink {
     pub(in crate::object) leased: Leased,

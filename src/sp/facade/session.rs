@@ -32,6 +32,48 @@ use crate::sp::transport::{Family, Inproc, Ipc, Tcp, Tls, Transport};
 /// assert!(matches!(socket.try_recv(), Err(Error::Closed)));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+///
+/// # From scaproust
+///
+/// | scaproust | here |
+/// |---|---|
+/// | `SessionBuilder::new().with("tcp", Tcp).build()` | `Session::new()`; [`SessionBuilder::with`] adds a transport |
+/// | `create_socket`, `bind`, `connect`, `Endpoint::close` | the same |
+/// | `create_probe` returns a `Result` | it returns the `Probe` |
+/// | a device is a `Box<dyn Device>` | it is a `Device` |
+/// | `Device::run` ends only with an error | it returns `Ok(())` when the session or one of its sockets closes |
+/// | `send(vec)`, `send_msg(message)` | `send` takes both |
+/// | `recv()`, `recv_msg()` | `recv` returns a `Message`, which dereferences to its body |
+/// | `set_recv_timeout(t)` and the other setters | `set_option(ConfigOption::RecvTimeout(t))`; `options()` reads them |
+/// | `ConfigOption::Subscribe`, `Unsubscribe` | `subscribe`, `unsubscribe`, with any bytes |
+/// | `io::Error` | `Error` |
+/// | `Linger` is refused, `RetryIvlMax` is ignored | both work |
+/// | `TcpNoDelay` is off | on |
+/// | no resend and no survey deadline while `recv` waits | both act during the wait |
+/// | a malformed request is an error of `recv` | it closes its pipe |
+/// | REP waits for a full peer | the full pipe takes the reply |
+/// | REP waits for a lost peer | the reply is dropped |
+/// | named pipes on Windows | absent |
+///
+/// # From nanomsg and nng
+///
+/// | nanomsg, nng | here |
+/// |---|---|
+/// | `nn_socket(AF_SP, NN_REQ)`, `AF_SP_RAW` | `create_socket::<Req>()`, `create_raw_socket` |
+/// | `nn_shutdown`, `nn_close`, `nn_term` | `Endpoint::close`, `Socket::close`, drop the session |
+/// | `NN_DONTWAIT`, `EAGAIN` | `try_send`, `try_recv`, `WouldBlock` |
+/// | `EFSM` | `NothingAsked`, `NothingToAnswer` |
+/// | `nn_poll`, `nn_device`, `nn_get_statistic` | `Probe::poll_any`, `Device`, `Socket::stats` |
+/// | `NN_SNDBUF`, `NN_RCVBUF`, `NN_RCVMAXSIZE` | `SendBuffer`, `RecvBuffer`, `RecvMaxSize` |
+/// | `NN_SNDPRIO` | `SendPriority` |
+/// | `NN_RCVPRIO` | `RecvPriority`, with which a socket reads only one message ahead |
+/// | `NN_RECONNECT_IVL`, `NN_MAXTTL` | `RetryIvl`, `MaxTtl` |
+/// | `NNG_OPT_TCP_KEEPALIVE`, `NNG_OPT_IPC_PERMISSIONS` | `TcpKeepAlive`, which is on; `IpcPermissions` |
+/// | `nng_ctx`, `nng_aio` | `Socket::context`, the async forms |
+/// | nanomsg's REQ queues a request without a peer | the send blocks, as in nng |
+/// | nng's PUB drops the oldest message of a full pipe | it drops the new one, as in nanomsg |
+/// | `NN_RCVFD`, interface names in URLs, sending WebSocket text | absent |
+/// | polyamorous PAIR1, subscriptions per context, pipe callbacks, `abstract://` | absent |
 #[derive(Debug)]
 pub struct Session {
     engine: Engine,
@@ -121,6 +163,36 @@ impl Session {
     /// Creates a device that forwards between two sockets. Both become raw.
     ///
     /// A raw SUB ignores its subscriptions, and a raw REQ does not resend.
+    /// A request that a worker loses therefore waits for the client's `ReqResendIvl`.
+    ///
+    /// ```rust
+    /// use mainspring::sp::{Rep, Req, Session};
+    ///
+    /// fn main() -> Result<(), mainspring::sp::Error> {
+    ///     let mut session = Session::new()?;
+    ///     let (front, back) = (session.create_socket::<Rep>()?, session.create_socket::<Req>()?);
+    ///     let (mut client, mut worker) =
+    ///         (session.create_socket::<Req>()?, session.create_socket::<Rep>()?);
+    ///     client.connect(front.bind("inproc://clients")?.url())?;
+    ///     worker.connect(back.bind("inproc://workers")?.url())?;
+    ///     let stop = front.context();
+    ///     let broker = session.create_bridge_device(front, back)?;
+    ///     let broker = std::thread::spawn(|| broker.run());
+    ///
+    ///     let mut second = client.context();
+    ///     client.send("one")?;
+    ///     second.send("two")?;
+    ///     for _ in 0..2 {
+    ///         let request = worker.recv()?;
+    ///         worker.send(request.to_ascii_uppercase())?;
+    ///     }
+    ///     assert_eq!(second.recv()?.body, "TWO");
+    ///     assert_eq!(client.recv()?.body, "ONE");
+    ///     stop.close()?;
+    ///     broker.join().unwrap()?;
+    ///     Ok(())
+    /// }
+    /// ```
     ///
     /// # Errors
     ///

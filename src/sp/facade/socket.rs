@@ -23,6 +23,9 @@ use crate::sync::{Budget, unique_id};
 /// [`context`](Self::context) makes further handles. The socket closes when the last one is dropped, and then lingers
 /// in the background.
 ///
+/// A socket notices that a peer has left only after it has read that peer's messages. A write to such a peer raises no
+/// SIGPIPE.
+///
 /// ```
 /// use mainspring::sp::{Pull, Push, Session};
 ///
@@ -388,6 +391,10 @@ impl Socket {
     ///
     /// [`Error::Unsent`] if messages have not reached their peer's system by then. PAIR and PUSH also report the
     /// messages of pipes that had ended before.
+    ///
+    /// Only Linux and macOS report what TCP has yet to deliver. Elsewhere, the call knows only the socket's own queue.
+    /// A WebSocket peer that closes with a code other than 1000 or 1001 has refused: if it was sent a message, at least
+    /// one byte counts as unsent.
     pub fn close(self) -> Result<(), Error> {
         self.shared.with(Core::close);
         let done = |core: &mut Core| if core.is_done() { Ok(()) } else { Err(Error::WouldBlock) };

@@ -5,6 +5,8 @@ use crate::sp::error::{Error, Fault};
 
 /// PAIR version 0, which nanomsg has: one peer, both directions. Blocks a sender while the peer is absent or full.
 ///
+/// PAIR of either version refuses a second peer after the handshake. What that peer sends meanwhile is lost.
+///
 /// ```
 /// # use mainspring::sp::*;
 /// # let mut session = Session::new()?;

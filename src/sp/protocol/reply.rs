@@ -21,6 +21,17 @@ pub type Respondent = Replier<true>;
 ///
 /// A send never blocks. While a pipe is full, the socket takes no questions from it. An answer whose pipe is gone is
 /// dropped.
+///
+/// # Raw sockets
+///
+/// A raw REP or RESPONDENT, as in a device, has many unanswered requests. So each pipe has a *window*:
+///
+/// - The requests of a pipe wait while the expected replies amount to half of the memory limit below. The socket
+///   expects the size of the pipe's largest recent reply. Before the first reply, the window is 64 requests.
+/// - After 250 ms without a reply, a closed window forgets its requests and doubles. So a worker may lose requests, and
+///   a program may take any number before it answers one.
+/// - Memory has a limit: the socket drops replies when 64 MiB wait behind a pipe's `SendBuffer`. A client that reads
+///   slowly reaches it only if the replies are far larger than expected, or if they come after such a pause.
 #[derive(Debug, Default)]
 pub struct Replier<const SURVEYS: bool> {
     /// The tags of each context's unanswered question, with its pipe on top.

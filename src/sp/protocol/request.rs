@@ -21,6 +21,10 @@ const LOSSES_REPORTED: u32 = 3;
 /// If further pipes end under a request, its resends pause: first for `RetryIvl`, then twice as long each time, up to
 /// the resend interval. From the third pipe, the socket counts [`Fault::RequestRepeats`].
 ///
+/// The receive fails with `RequestLost` if the pipe ends with `ReqResendIvl(None)`, or when `ReqLossesMax` pipes have
+/// ended. It fails with `ReplyTooLarge` if the reply is above `RecvMaxSize`. That ends the pipe, whose other requests
+/// are resent.
+///
 /// ```
 /// # use mainspring::sp::*;
 /// # let mut session = Session::new()?;

@@ -14,6 +14,8 @@ pub(super) const SURVEYOR: Kind = Kind::new((0x62, "surveyor"), (0x63, "responde
 /// After the last of these answers, one receive fails with [`Error::TimedOut`]. A new survey cancels the old one of its
 /// context.
 ///
+/// A survey keeps 1,024 unread answers, or 64 times `RecvBuffer` in bytes, and drops further ones.
+///
 /// ```
 /// # use {mainspring::sp::*, std::time::Duration};
 /// # let mut session = Session::new()?;

@@ -140,6 +140,8 @@ impl Line {
     /// A device that has ended reports at once. Modes add up: `Monitor` and `Notify` make `Peer`. Repeating a link does
     /// nothing, and neither does a link from a device to itself.
     ///
+    /// If several devices monitor one device, they get its report in no particular order.
+    ///
     /// ```
     /// # use mainspring::supervise::*;
     /// let (left, right) = (Device::new(), Device::new());

@@ -56,6 +56,43 @@ pub(super) const KILL_GRACE: Duration = Duration::from_secs(1);
 /// let Message::Disconnected(report) = boss.recv() else { panic!("no report") };
 /// assert_eq!(report.reason, Reason::error("no disk"));
 /// ```
+///
+/// # How the work is stopped
+///
+/// | cause | a future in `manage` | a closure in `run_thread` | an owner that reads, or `watch` |
+/// |---|---|---|---|
+/// | a monitored device fails | is dropped | sees `Line::is_stopping` | gets the report |
+/// | `Line::stop` | is dropped | sees `is_stopping` | gets `Shutdown` |
+/// | `Line::stop_within` | sees `is_stopping` | sees `is_stopping` | gets `Shutdown` |
+/// | `Line::kill`, or the deadline of `stop_within` | is dropped: `Killed` | runs on: `Overdue` | `Overdue` |
+///
+/// # From async-backplane
+///
+/// | async-backplane 0.1.1 | here | what differs |
+/// |---|---|---|
+/// | `Device`, `new`, `device_id`, `line`, `receive`, `Stream` | the same | is `Sync`; threads have `Device::recv` |
+/// | `Device::disconnect(Option<Fault>)` | `Device::disconnect` | takes a `Reason` |
+/// | `link`, `link_line` of `Device` and `Line` | [`Line::link`] | one method for all; never fails or panics |
+/// | none | [`Line::ended`] | a monitor that is independent of all links |
+/// | `unlink`, `unlink_line` | `Line::unlink` | removes a link however it was made, and its unread report |
+/// | `LinkMode` | `LinkMode` | `==` in place of `monitor()`, `notify()`, `peer()` |
+/// | `LinkError` | none | a device that has ended reports at once |
+/// | `watch`, `Watched` | `Device::watch`, `Watched` | needs no `Unpin`, `Debug` or type annotation |
+/// | `part_manage`, `manage` | the same | no `Unpin`; the work is dropped before the report |
+/// | these two, with an error without `Display` | `part_manage_with`, `manage_with` | a function describes the error |
+/// | `spawn` | `Device::spawn` | takes a spawner |
+/// | `Line`, `Line::device_id` | `Line` | is `Hash` |
+/// | `Line::send` | `Line::stop` | reports cannot be forged |
+/// | `Message::Disconnected`, `sender` | [`Message`], [`Report::device`] | |
+/// | `Message::Shutdown` | the same | comes once, and names no sender |
+/// | `Fault::Drop`, `Error` | [`Reason::Cancelled`], `Error` or `Panic` | has the text |
+/// | `Fault::Cascade` | [`Reason::Linked`] | has the first cause |
+/// | `Crash` | `Crash` | adds `Killed` |
+/// | `is_…` and `unwrap_…` of the enums | patterns | |
+/// | `DeviceID` | `DeviceID` | is never reused; converts to `u64` |
+/// | `panic::dont_panic`, `Unwind` | `Device::watch`, `Panic` | has the text, not the payload |
+/// | `panic::chain_panic_hook`, `replace_panic_hook` | `chain_panic_hook` | to print nothing, set an empty hook first |
+/// | `prelude` | `supervise::*` | without the variants |
 #[derive(Debug)]
 #[must_use = "a device that is dropped ends as cancelled"]
 pub struct Device {

@@ -27,6 +27,9 @@ impl Line {
     /// number than the [end](crate::supervise::Report::seq). Later messages come back with
     /// [`Fenced`](crate::Reason::Fenced). A clone of the sender is a sender of its own, and is not owned.
     ///
+    /// Neither a receiver that does not read nor a sender that outlives the work delays the report. With
+    /// [`Drive::Manual`](crate::Drive::Manual), the report comes only after the program has run the necessary passes.
+    ///
     /// ```
     /// # use mainspring::{Engine, supervise::*};
     /// let (mut sender, _receiver) = Engine::new().channel();

@@ -7,6 +7,12 @@ use crate::base::RetryPauses;
 use crate::supervise::report::Reason;
 
 /// Which children a supervisor restarts together with a child that has ended.
+///
+/// The child and these siblings are a *group*. The supervisor stops the siblings first. If a child outside the group
+/// crashes meanwhile, the group grows to include it.
+///
+/// With `OneForOne`, a restart waits for no sibling, and no sibling waits for it. With the other strategies, children
+/// restart in their order, and only after the supervisor has finished its own start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Strategy {
     /// No other child.

@@ -97,6 +97,13 @@ impl Builder {
     /// An intensity that is set here counts every restart. The default does not count a restart after a
     /// [backoff](Child::backoff) that still grows, or that is longer than a third of its 5 seconds.
     ///
+    /// The default spares a growing backoff because its first quick retries would end the supervisor. Restarts after
+    /// the longer delays cannot exceed the default by themselves.
+    ///
+    /// A restart counts when its backoff is over. Siblings that are restarted together count once, and a failed restart
+    /// counts again. A supervisor that is still starting gives up only after its start, so that the crashes of a child
+    /// that was already ready do not fail the start.
+    ///
     /// ```
     /// # use {mainspring::supervise::*, std::time::Duration};
     /// let app = Supervisor::builder("app")

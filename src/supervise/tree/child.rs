@@ -28,7 +28,7 @@ pub struct Child {
 
 /// What a child returns: `()`, or a `Result` whose error has a text.
 ///
-/// The report keeps the [causes](crate::supervise#errors) of a `Box<dyn Error>`, among others.
+/// The report keeps the [causes](crate::supervise::Reason::Error) of a `Box<dyn Error>`, among others.
 pub trait Outcome {
     /// Returns the reason of a failure as the error.
     fn into_result(self) -> Result<(), Reason>;
@@ -239,6 +239,15 @@ impl Child {
     ///
     /// The default is 5 seconds. `Duration::ZERO` kills at once, and `Duration::MAX` never. A thread that has not
     /// returned by then is [overdue](crate::supervise#lives-do-not-overlap), and the next life starts beside it.
+    ///
+    /// | after | the supervisor waits for |
+    /// |---|---|
+    /// | a request to stop | the child's `Child::stop_within`; for a task, one second more |
+    /// | `Line::kill` of a thread, whose report comes at once | the child's `stop_within` |
+    /// | a fault of the supervisor itself | each child's `stop_within`, and one second at least, in real time |
+    /// | its own deadline, set by its parent or by `Line::stop_within` | one second; two if its task is stuck |
+    ///
+    /// The deadline of a task that is stuck in a poll needs an executor that still runs the supervisor.
     ///
     /// ```
     /// # use {mainspring::supervise::*, std::time::Duration};

@@ -32,6 +32,9 @@ pub struct Event {
 /// A tree keeps its last 1,024 events, and a reader begins with the oldest of them. A slow reader
 /// [misses](Self::missed) events, and delays no supervisor.
 ///
+/// With the feature `tracing`, the same events are logged with the target `supervise`. Giving up is an error, faults
+/// and dead letters are warnings, and the rest has the level debug.
+///
 /// ```
 /// # use mainspring::supervise::*;
 /// # let idle = |name| Child::task(name, |cx| cx.stopping());

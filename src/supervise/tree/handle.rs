@@ -19,6 +19,9 @@ use crate::supervise::wait::Completion;
 /// Dropping the last handle of a root supervisor stops the tree in order, in the background. A command takes effect
 /// when it is called, and its [`Completion`] tells the result.
 ///
+/// If a supervisor is killed or its task is dropped, its children end all at once, with
+/// [`Linked`](crate::supervise::Reason::Linked). The supervisor's report comes after theirs.
+///
 /// ```
 /// use mainspring::supervise::{Child, Context, Reason, Supervisor};
 ///
@@ -42,6 +45,27 @@ use crate::supervise::wait::Completion;
 /// # Deadlocks
 ///
 /// A child that waits for its own end, or for that of its supervisor, waits until it is killed at its deadline.
+///
+/// # From OTP
+///
+/// | OTP | here | what differs |
+/// |---|---|---|
+/// | pid, `link` | [`Line`], `LinkMode::Peer` | across nodes there are only monitors |
+/// | `monitor` | [`Line::ended`] | the real reason in place of `noproc` |
+/// | `'DOWN'` in the mailbox, `demonitor` | `Receiver::monitor`, `Monitor::cancel` | ordered with the owned senders |
+/// | `trap_exit` | `Device::watch` in place of `manage` | |
+/// | `exit(Pid, shutdown)` | [`Line::stop`] | a stop does not spread over links |
+/// | `exit(Pid, kill)` | [`Line::kill`] | a thread cannot be killed |
+/// | `strategy`, `auto_shutdown` | `Builder` | |
+/// | `intensity`, `period` | `Builder::intensity` | the default is 3, not 1; the reason is `GaveUp`, not `shutdown` |
+/// | `restart`, `significant`, `type` | [`Child`] | adds backoff |
+/// | `shutdown` | [`Child::stop_within`] | `brutal_kill` is `Duration::ZERO`, and `infinity` is `Duration::MAX` |
+/// | `init` returns | `Context::ready` | has a deadline |
+/// | `simple_one_for_one` | `Supervisor::pool`, `grow` | for arguments, `add` a closure or a `Child::task_once` |
+/// | `start_child`, `terminate_child` | `Supervisor::add`, `Supervisor::terminate` | |
+/// | `restart_child`, `delete_child` | `Supervisor::restart`, `Supervisor::remove` | `remove` stops a running child |
+/// | `which_children`, `count_children` | `Supervisor::tree` | covers all levels |
+/// | a registered name | a sender to a `Kept` | the mailbox survives a restart; monitors use `Node::register` |
 #[derive(Clone)]
 #[must_use = "dropping the last handle stops the supervisor"]
 pub struct Supervisor {
@@ -67,6 +91,8 @@ impl Supervisor {
     /// [`Report::failures`] names the children that failed or were killed on the way.
     ///
     /// A parent restarts a permanent nested supervisor. The parent's [`terminate`](Self::terminate) keeps it stopped.
+    ///
+    /// A child that is still starting is asked to stop, too. Pending restarts are dropped.
     ///
     /// ```
     /// # use mainspring::supervise::*;
@@ -178,6 +204,8 @@ impl Supervisor {
     /// Starts a child that has ended, or ends its backoff. Completes when the child is ready.
     ///
     /// The intensity does not count this start. To replace a running child, [`terminate`](Self::terminate) it first.
+    ///
+    /// A child that calls this from its own destructor gets [`Error::Running`], and its restart policy decides.
     ///
     /// ```
     /// # use mainspring::supervise::*;

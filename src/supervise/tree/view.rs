@@ -24,6 +24,8 @@ pub struct Tree {
     /// Why it has last ended.
     pub last_reason: Option<Reason>,
     /// How many of its lives still run, although the supervisor has given up on them.
+    ///
+    /// A life counts until it returns, unless the child is removed or its supervisor is restarted.
     pub overdue: usize,
     /// Its children, in the order of their start.
     pub children: Vec<Self>,

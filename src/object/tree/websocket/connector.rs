@@ -32,6 +32,16 @@ use crate::sync::{Waiting, cooperative, unconstrained};
 /// The root of the tree elects the exposers. Without a connection the states are stale, and no exposer is elected.
 /// When the connector is dropped, its exchange elects by itself again. The connector needs no runtime.
 ///
+/// - An exchange can connect after it has contracts. Its sinks go on if the root elects them, too.
+/// - If a host has several addresses, the connector tries them side by side. The attempts start at most 250 ms after
+///   one another, and the first WebSocket wins.
+/// - The connector pauses for up to 50 ms before a reconnect, and for up to 3 s after further failures. A new
+///   connection replaces one that the listener still has.
+/// - If an exposer writes during a break, its newest state is sent if the sink goes on. Otherwise
+///   [`unconfirmed`](crate::object::ObjectStateSink::unconfirmed) returns that state.
+/// - Each client counts the terms of its versions itself, and a reconnect begins a higher one. So versions order the
+///   states within one exchange, and not between two.
+///
 /// ```
 /// use mainspring::object::*;
 /// # let root = Exchange::new();
@@ -95,6 +105,8 @@ impl ConnectorBuilder {
     }
 
     /// Sets the token. Without TLS, the network can read it.
+    ///
+    /// The token travels in the first message, and stands in no URL and in no event of this crate's log.
     pub fn token(mut self, token: Token) -> Self {
         self.hello.token = Some(token.0);
         self

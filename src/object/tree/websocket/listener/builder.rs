@@ -28,6 +28,15 @@ use crate::object::tree::websocket::worker::Worker;
 const BACKLOG: i32 = 4096;
 
 /// The settings of a listener. Created by [`WebsocketListener::builder`].
+///
+/// # Fixed limits
+///
+/// | what | how much | beyond it |
+/// |---|---|---|
+/// | levels of a tree | 16 | the connection closes |
+/// | a WebSocket message | 64 KiB | the connection closes |
+/// | an HTTP request | 32 KiB | the connection closes |
+/// | connections before their first message | 1,024, for 10 s each | the oldest one closes |
 #[derive(Clone)]
 #[must_use]
 pub struct ListenerBuilder {
@@ -98,6 +107,9 @@ impl ListenerBuilder {
     ///
     /// The name has no scheme and no port, and is allowed with each port.
     /// The hosts of [allowed origins](Self::allow_origin) are allowed already.
+    ///
+    /// A probe of `/health` needs an allowed host, too. [`bind`](Self::bind) refuses a host or an origin that no
+    /// request can have, such as `*.example.org`.
     pub fn allow_host(mut self, host: &str) -> Self {
         self.hosts.push(host.to_owned());
         self
@@ -119,6 +131,9 @@ impl ListenerBuilder {
     ///
     /// The default is 100,000. It is 10,000 if the exchange has a connector already, so that one client cannot use up
     /// what the upstream takes.
+    ///
+    /// One client may add 20 times as many pairs of an object and an observer of its tag, and at least a million. All
+    /// clients of a node together may have half of the node's contracts. A contract beyond a limit is denied.
     pub fn contracts_max(mut self, contracts: usize) -> Self {
         self.contracts_max = Some(contracts);
         self
@@ -128,6 +143,19 @@ impl ListenerBuilder {
     ///
     /// The default is 2 GiB, or eight times the limit of a state if that is more. From three quarters on, the listener
     /// takes no new client and no new contract. At the limit, it closes each connection that needs more.
+    ///
+    /// The last quarter is for the states of the admitted clients. A connection is closed even if other clients hold
+    /// most of the memory, and a state that does not fit is not published.
+    ///
+    /// - Buffers, contracts and streams count by estimate, and states by length. The process needs more than this sum,
+    ///   for its allocator, for the page and for connections in their handshake.
+    /// - A state counts once, however many clients observe it. A client's state counts until it is freed, and any other
+    ///   state while a client observes it.
+    /// - A large state counts twice at the moment of its arrival, beside the state that it replaces. So give each
+    ///   listener at least four times the root's limit of a state. `mainspring router` refuses less if it is the root.
+    /// - A client that does not read costs about 300 KiB of messages, and the last states of its objects. The listener
+    ///   also keeps the ended objects of each contract for a tag, and for an exposer one state that is on its way.
+    /// - Each pair of an object and an observer of its tag counts as 200 bytes, at each exchange up to the root.
     pub fn memory_max(mut self, bytes: usize) -> Self {
         self.memory_max = Some(bytes);
         self
@@ -136,6 +164,8 @@ impl ListenerBuilder {
     /// Calls `report` each time that a limit of the whole listener turns a client, a contract or a state away.
     ///
     /// The function runs on the listener's runtime, so it must not block.
+    ///
+    /// `mainspring router` prints these reports on standard error, at most once a minute for each limit.
     pub fn on_limit(mut self, report: impl Fn(ListenerLimit) + Send + Sync + 'static) -> Self {
         self.on_limit = Arc::new(report);
         self
@@ -144,12 +174,27 @@ impl ListenerBuilder {
     /// Sets how long a connection may be silent or unread: 15 s by default, from 100 ms to an hour.
     ///
     /// The clients take this time from the listener. Each side sends four pings in it.
+    ///
+    /// A slow client stays connected while it reads 4 KiB in this time, also behind a proxy. A sudden fall to a
+    /// fraction of its speed can cost it one reconnect.
     pub fn idle_timeout(mut self, time: Duration) -> Self {
         self.idle_timeout = time.clamp(Welcome::IDLE_MIN, Welcome::IDLE_MAX);
         self
     }
 
     /// Serves the live page at `/`, the [metrics](WebsocketListener::open_metrics) at `/metrics`, and `/health`.
+    ///
+    /// The page shows the objects with value, age, exposer and observers, the contracts for tags, and the clients.
+    ///
+    /// - The page observes nothing, so an object without an observer has no value there. A router below another one
+    ///   shows the objects that pass it.
+    /// - A binary state is shown by its size and format. Control characters, and characters that reverse text, are
+    ///   escaped.
+    /// - A table has at most 500 rows. The filter finds further objects and tags.
+    /// - The page asks for a token, and shows what that token may observe. The list of clients needs the right to
+    ///   observe all objects.
+    /// - A visitor of an [open](Self::open) listener gets that list only with [`show_clients`](Self::show_clients).
+    ///   Otherwise an exposer or observer that has only an address appears as `unnamed`, also in `mainspring objects`.
     pub fn page(mut self) -> Self {
         self.has_page = true;
         self

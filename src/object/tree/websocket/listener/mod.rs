@@ -111,6 +111,15 @@ impl WebsocketListener {
     }
 
     /// Returns the statistics of the listener and its engine in the OpenMetrics text format.
+    ///
+    /// | family, after `mainspring_listener_` | value |
+    /// |---|---|
+    /// | `clients`, `contracts` | the connected clients, and their contracts |
+    /// | `memory_bytes`, `memory_max_bytes` | the estimated memory of all clients, and its limit |
+    /// | `has_home` | 0 while the router has no link to its upstream, or to the home of its cluster |
+    /// | `admitted_total` | the connections that were admitted |
+    /// | `closed_total` | the WebSockets that have ended, by the `code` of their close |
+    /// | `refused_requests_total` | HTTP requests with a foreign origin or host, a wrong token, or a wrong form |
     pub fn open_metrics(&self) -> String {
         self.server.open_metrics()
     }
