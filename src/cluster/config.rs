@@ -22,6 +22,15 @@ pub struct Config {
     /// How many of them it asks.
     pub indirect_probes: usize,
     /// How long a suspicion lasts at least, for ten members, in periods. It grows with the logarithm of their number.
+    ///
+    /// The shortest timeout is this number times the decimal logarithm of the cluster's size, and at least this number.
+    /// A suspicion begins with six times as much, because the prober's own network may be at fault. The timeout shrinks
+    /// as the probes of further members fail. If fewer than three other members are unsuspected, too few could confirm
+    /// the suspicion, so the shortest timeout applies from the start.
+    ///
+    /// A member that receives no message at all has probably lost its network, so its suspicions have the longest
+    /// timeout. It declares all other members dead after a silence of four times this number, but only after two failed
+    /// probes and eight further periods. The survivor of two members waits for the longest timeout instead.
     pub suspicion_periods: f64,
     /// How often a member sends news, while it has some, and looks whether a suspicion is over.
     pub gossip_period: Duration,

@@ -149,6 +149,9 @@ impl<T: Identity> Membership<T> {
     /// Sets the life of this process, before the first call. It has to be higher than that of all earlier processes
     /// with the same identity: for example a number that is stored, and raised at each start.
     ///
+    /// A running process keeps its life, however long it was unreachable. It takes a higher life only if the cluster
+    /// already knows a later one for its identity, or regards its life as ended.
+    ///
     /// # Panics
     ///
     /// If the life is 0, or above 2^61.

@@ -10,6 +10,9 @@
 //! | no message at all, for a long time | it is alone, and declares all others down |
 //!
 //! A member that is alone cannot tell whether it is cut off instead. So it does not spread that conclusion.
+//!
+//! A period counts towards a suspicion only if some message arrives in it. The caller suspects only members that it has
+//! heard before, because a new member may have no connection yet. A cluster of two has no roll calls.
 
 use std::time::Duration;
 

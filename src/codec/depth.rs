@@ -7,6 +7,10 @@ use super::error::{Error, Result, catching};
 /// Each struct, tuple, sequence, map, `Some` and variant with data is a level. Levels count twice within types that
 /// take any value, such as `serde_json::Value` and tagged enums. [`Json`](super::named::Json) allows 127 arrays and
 /// objects.
+///
+/// A message with more than 16 levels within `Value` or such enums is decoded on a separate thread with a large stack,
+/// because the decoder cannot measure the stack that serde uses there. The depth limit does not protect the type's own
+/// `Clone` and `Drop` from a stack overflow.
 pub const DEPTH_MAX: usize = 512;
 
 /// The stack that the levels may use, of a thread's usual 2 MiB. A very large type reaches it before [`DEPTH_MAX`].

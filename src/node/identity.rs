@@ -72,7 +72,14 @@ impl NodeId {
 
     /// Returns the number of this run: the time at which it began, in microseconds since 1970.
     ///
-    /// It never changes, also if the run [follows one with a later life](crate::operations#two-runs-of-one-name).
+    /// The number never changes. A run can follow one that has a later start time. That happens if it starts with a
+    /// clock that is behind, or if it was suspended and outlives its replacement. Such a run becomes a member once the
+    /// other run has left or is declared dead. Its membership then takes a higher life than the other run had. The node
+    /// keeps its id, and is reached, leaves and is declared dead like any other.
+    ///
+    /// A node that hears of such a member from a third node first lists it with the higher life. The member's first
+    /// message corrects that: the node reports `MemberDown` with the cause `Replaced` for the wrong id, and `MemberUp`
+    /// for the real one.
     pub fn life(&self) -> u64 {
         self.life
     }

@@ -97,6 +97,20 @@ pub(crate) use {peers::Peer, registry::Layer, wire::LAYER, wire::Reader, wire::U
 ///
 /// The port is free when `leave` has its result, or when the drop returns. In a [runtime](Builder::runtime) of the
 /// program, a node that is dropped while it leaves goes on leaving, and keeps its port until then.
+///
+/// # Limits
+///
+/// A node has one socket, and a connection to each other node. So its memory and its idle traffic grow with the
+/// cluster, whose size no node limits. Each pair of nodes needs a handshake, so the work of a common start grows with
+/// the square of their number. On a machine that is too busy for that work, members can be unreachable for a while, or
+/// be declared dead.
+///
+/// | what | fixed limit |
+/// |---|---|
+/// | subscriptions of one node that wait for topics at another | 100,000 |
+/// | monitors of one node at another | 10,000 |
+/// | connections in their handshake | 512 |
+/// | other streams of one node at another | at least 64 requests, and 64 messages of the membership of 1 MiB each |
 pub struct Node {
     core: Arc<Core>,
     thread: Option<NodeThread>,
@@ -149,6 +163,18 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
+    /// # Unused topics
+    ///
+    /// A node frees a topic within a second after its last use. These count as a use:
+    ///
+    /// - a `Topic`, a `Publisher`, a broadcaster, a handle of the group, or an outbox that has added it;
+    /// - a subscriber on any node, or a wait for one;
+    /// - a receiver of `Topic::undelivered`;
+    /// - a retained message, unless the topic is temporary.
+    ///
+    /// The counts of a freed topic begin at 0 when it is opened again. If the topic had other settings than the
+    /// defaults, the node remembers them and the type of its messages. `TopicOptions::temporary` frees these, too.
+    ///
     /// # Errors
     ///
     /// If the name is not valid, the topic has another type on this node, or the node has left.
@@ -178,12 +204,27 @@ impl Node {
 
     /// Returns the address at which the other nodes reach this one.
     ///
-    /// It can change if the node listens on all interfaces, or [advertises](Builder::advertise) a host name.
+    /// It can change if the node listens on all interfaces, or [advertises](Builder::advertise) a host name. On all
+    /// interfaces, it is only a guess until a node on another machine is connected.
     pub fn address(&self) -> SocketAddr {
         self.core.address.get()
     }
 
     /// Returns the engine.
+    ///
+    /// A node's receivers appear in `Engine::stats` under these names, here for the topic `prices`:
+    ///
+    /// | name | its unread messages |
+    /// |---|---|
+    /// | `prices` | wait for a subscriber, worker or server of the program |
+    /// | `prices at NODE` | wait for the link to a subscriber on that node |
+    /// | `prices, pool NAME` | wait for space in that pool |
+    /// | `prices, forwarded` | wait for a task that passes them to a subscriber of this node |
+    /// | `prices, undelivered`, `events of NODE` | wait for the program, which has asked for this receiver |
+    /// | `prices, retained` | are no backlog: its depth is 0, and `Engine::close` ignores them |
+    ///
+    /// The report of [`Engine::close`] does not count the messages that the node's links and pools have already taken.
+    /// So call [`leave`](Self::leave) first.
     pub fn engine(&self) -> &Engine {
         &self.core.engine
     }
@@ -226,6 +267,8 @@ impl Node {
     /// assert_eq!(&stats.topics[0].subscribers[0].node, there.id());
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
+    ///
+    /// The time of the call is linear in the number of topics and subscribers.
     pub fn stats(&self) -> NodeStats {
         self.core.stats()
     }
@@ -257,7 +300,28 @@ impl Node {
 
     /// Returns the statistics of the engine, this node and its members as one text in the OpenMetrics format.
     ///
-    /// [Operations](crate::operations#metrics) lists the families.
+    /// The text has the families of the engine and these, each with the prefix `mainspring_`:
+    ///
+    /// | metric | labels | meaning |
+    /// |---|---|---|
+    /// | `members` | | how many other members there are |
+    /// | `member_connected` | `node` | 0 for a member without a connection: a broken link |
+    /// | `node_round_trip_seconds` | `node` | the round trip to a connected node |
+    /// | `node_events_total` | `kind` | the events of the node, such as `refused`, `disconnected` and `member_down` |
+    /// | `topic_subscriptions` | `topic` | the subscriptions of this node |
+    /// | `topic_received_total` | `topic` | messages from other nodes |
+    /// | `topic_undelivered_total` | `topic` | messages that may not have been handled |
+    /// | `topic_unheard_total` | `topic` | broadcasts that have found no subscriber |
+    /// | `subscriber_sent_total` | `topic`, `node` | messages sent to the subscribers of a node |
+    /// | `subscriber_handled_total` | `topic`, `node` | sent messages that are handled or undelivered |
+    /// | `subscriber_waiting` | `topic`, `node` | messages that wait for these subscribers |
+    /// | `pool_workers` | `topic`, `pool` | workers or servers |
+    /// | `pool_waiting` | `topic`, `pool` | jobs of this node that no worker has begun |
+    /// | `pool_oldest_seconds` | `topic`, `pool` | the age of the oldest waiting job |
+    /// | `worker_held` | `topic`, `pool`, `node`, `id` | unfinished jobs of this node at a worker |
+    ///
+    /// No counter falls when a subscription ends, or the other node restarts. The counters of a topic end when the node
+    /// frees the topic, and begin at zero if it is opened again. Keep a `Topic` whose counters matter.
     ///
     /// ```
     /// # let folder = tempfile::tempdir()?;
@@ -296,6 +360,9 @@ impl Node {
     /// A connection goes on if the other node has a certificate that is valid now. Any other one is closed within ten
     /// seconds.
     ///
+    /// If the new files refuse the certificate of an open connection, the node makes a second handshake, because the
+    /// peer may have reloaded, too. The connection stays open meanwhile.
+    ///
     /// # Errors
     ///
     /// If a file cannot be used, or [`check_certificate`](Self::check_certificate) would fail with the new certificate.
@@ -332,7 +399,7 @@ impl Node {
     ///
     /// A plain subscriber on this node can read this node's own messages after the end, unless it was skipped or
     /// removed. So step 1 stops waiting for these messages if none is handled for a second. Step 3 also waits for the
-    /// workers and servers of this node, and for its open requests.
+    /// workers and servers of this node, and for its open requests. A failed request does not count as a loss.
     ///
     /// What is not handled in time is undelivered. Telling the other nodes can take a second or two more.
     ///

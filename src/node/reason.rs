@@ -141,7 +141,7 @@ pub enum Down {
     Failed,
     /// It has left.
     Left,
-    /// It was started again, or this node has [learned its real id](crate::operations#two-runs-of-one-name).
+    /// It was started again, or this node has [learned its real id](crate::node::NodeId::life).
     Replaced,
 }
 

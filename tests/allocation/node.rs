@@ -1,4 +1,4 @@
-//! The memory of nodes stays within the formula of `docs/node.md`.
+//! The memory of nodes stays within the formula of `Builder::unhandled_max`.
 
 use std::time::Duration;
 

@@ -54,7 +54,7 @@ fn one_text_has_the_engine_the_node_and_the_members() {
     assert_eq!(found[r#"mainspring_member_connected{node="there"}"#], 1.0);
     assert_eq!(found[r#"mainspring_node_events_total{kind="member_up"}"#], 1.0);
 
-    let manual = include_str!("../../docs/operations.md");
+    let manual = include_str!("../../src/node/mod.rs");
     let engine = samples(&here.engine().stats().to_open_metrics());
     let family = |name: &str| name["mainspring_".len()..].split('{').next().unwrap().to_owned();
     let of_engine: BTreeSet<_> = engine.keys().map(|name| family(name)).collect();

@@ -118,6 +118,8 @@ impl Builder {
     /// The socket needs an address, so [`start`](Self::start) waits up to two seconds for the lookup of a host name.
     ///
     /// Beyond the loopback interface, the node needs a [secret](Self::secret) or [certificates](Self::certificates).
+    ///
+    /// Two nodes without a common family of addresses cannot exchange messages, because no node relays them.
     pub fn listen(mut self, address: impl Into<String>) -> Self {
         self.listen = Some(address.into());
         self
@@ -151,6 +153,15 @@ impl Builder {
     /// assert!(second.events().messages().any(|(_, event)| event == up));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
+    ///
+    /// # Addresses that fail
+    ///
+    /// The start fails with [`StartError::Address`] if an address is malformed, has the port 0, or is not that of one
+    /// machine, such as `0.0.0.0`.
+    ///
+    /// The node reports [`Unreachable`](super::Event::Unreachable) if an address does not answer for three seconds, or
+    /// its name is unknown. It also does so if its socket lacks the family of the address, or is on the loopback
+    /// interface while the address is not. A lookup that fails leaves the known addresses as they are.
     pub fn join<A: Into<String>>(mut self, addresses: impl IntoIterator<Item = A>) -> Self {
         self.join.extend(addresses.into_iter().map(Into::into));
         self
@@ -199,6 +210,8 @@ impl Builder {
     ///
     /// The names in the certificates do not matter. Each of them must be valid for clients and for servers.
     /// [`Node::reload_certificates`](super::Node::reload_certificates) reads the files again.
+    ///
+    /// Each handshake checks the certificates and their dates, since no TLS session is resumed.
     pub fn certificates(
         mut self,
         certificate: impl Into<PathBuf>,
@@ -243,6 +256,15 @@ impl Builder {
     /// assert_eq!(runtime.block_on(prices.recv_async())?.1, 1.25);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
+    ///
+    /// # Shutdown
+    ///
+    /// Await [`leave`](super::Node::leave) before you drop the node. The drop cannot block inside a task, or if the
+    /// runtime has only one thread. It then closes the connections at once, and the subscribers on other nodes get a
+    /// gap without a count. A single packet announces the close. If that packet is lost, or a busy connection holds it
+    /// back, the other nodes take the end for a crash.
+    ///
+    /// If the runtime ends first, the node's unhandled messages are undelivered. Its subscribers get a gap, and close.
     pub fn runtime(mut self, runtime: Handle) -> Self {
         self.runtime = Some(runtime);
         self
@@ -256,7 +278,8 @@ impl Builder {
 
     /// Sets how many subscriptions each other node may have at this one: 128 by default, and 1 to 10,000.
     ///
-    /// A subscription counts only while this node has its topic.
+    /// A subscription counts only while this node has its topic. A subscription beyond the limit is refused, and tries
+    /// again every two seconds.
     pub fn subscriptions_max(mut self, subscriptions: usize) -> Self {
         self.limits.subscriptions = subscriptions.clamp(1, 10_000);
         self
@@ -271,6 +294,26 @@ impl Builder {
     /// More bytes help where round trips take long. Set them on both nodes: the subscriber's node lets 256 KiB of a
     /// subscription be on their way, plus what this limit has above its default. A subscription needs its rate times
     /// the round trip, and gets along well with twice that.
+    ///
+    /// # Memory
+    ///
+    /// A subscription that does not read costs at most this much memory, with *m* the size of its largest message:
+    ///
+    /// - At each publisher's node: `unhandled_max` + 160 KiB + 64 *m* + the lanes of the senders.
+    /// - At its own node, for each publisher's node: 2 × the [window](crate::node#distance) + the publisher's
+    ///   `unhandled_max` + 256 KiB + 2 *m* + one lane.
+    ///
+    /// Unless the messages are `Bytes`, the publisher's node also keeps a clone of each unhandled one, to report it.
+    /// These take at most 8 × `unhandled_max` + 32 KiB + 66 × the size of the type, plus what they own on the heap.
+    ///
+    /// For a worker, `unhandled_max` + *m* bounds the jobs that wait at its node. The publisher's node keeps each
+    /// unfinished job, so prefetch × *m* takes the place of `unhandled_max` there. For a server it does so at both
+    /// nodes. A stage that closes is sent another `unhandled_max` each time that it has read all that it has, since it
+    /// may handle nothing before `Closed`. The lanes of the senders bound that rest.
+    ///
+    /// The other streams, such as those of jobs, answers and objects, buffer what arrives behind a lost packet. The
+    /// node stops reading a stream that has buffered more than 10 MiB and more than two windows, or has 65,536 gaps,
+    /// until its first gap is filled. The peer can then send one more window.
     pub fn unhandled_max(mut self, bytes: usize) -> Self {
         self.limits.unhandled_bytes = bytes.max(1);
         self
@@ -280,20 +323,23 @@ impl Builder {
     ///
     /// Each connection finds out by probes what its network carries. Lower the limit for a tunnel that splits large
     /// datagrams in spite of their flag. No datagram exceeds the lower limit of the two nodes. Give all nodes with one
-    /// IP address [the same limit](crate::node#distance).
+    /// IP address the same limit.
+    ///
+    /// The reason is that a connection skips the search if another one with the same IP address has reached the limit.
+    /// It probes only large sizes then, and stays at 1,200 bytes if it carries much less.
     pub fn datagram_max(mut self, bytes: u16) -> Self {
         self.limits.datagram_bytes = bytes.clamp(Limits::DATAGRAM_MIN, Limits::DATAGRAM_MAX);
         self
     }
 
-    /// Sets how long the way to another member may be cut before the subscriptions between the two nodes end.
+    /// Sets how long another member may be unreachable before the subscriptions between the two nodes end.
     ///
     /// The default is 5 seconds more than the [idle timeout](Self::idle_timeout), and at least 20 seconds. The node
     /// looks twice a second. `Duration::MAX` waits for as long as the other node is a member.
     ///
     /// Until then nothing is lost, and the subscriber applies backpressure. Afterwards its messages are undelivered,
-    /// and it gets a [`Gap`](super::Gap), both with the reason [`Cut`](super::Ended::Cut). It subscribes anew when the
-    /// way is back.
+    /// and it gets a [`Gap`](super::Gap). A node whose timer has fired reports [`Cut`](super::Ended::Cut), and the
+    /// other one [`Down`](super::Ended::Down). The subscription begins anew when the nodes have reconnected.
     pub fn cut_timeout(mut self, time: Duration) -> Self {
         self.cut_timeout = Some(time);
         self

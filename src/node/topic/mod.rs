@@ -67,7 +67,7 @@ use subscription::{Plan, Standing};
 /// A [`Group`] whose members may be on other nodes.
 ///
 /// This is a handle. Clones belong to the same topic. [`Node::topic`](super::Node::topic) returns it. The node
-/// [frees](super#many-topics) a topic that has neither a handle, a sender nor a subscriber.
+/// [frees](super::Node::topic) a topic that has neither a handle, a sender nor a subscriber.
 ///
 /// - [`broadcaster`](Self::broadcaster) sends to all subscribers, on all nodes.
 /// - An [`Outbox`](crate::Outbox) that has added the [`group`](Self::group) also sends to the subscriber that a key
@@ -92,6 +92,20 @@ use subscription::{Plan, Standing};
 /// assert_eq!(far.recv()?.1, "rain");
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+///
+/// # Memory
+///
+/// A topic with a subscriber on another node takes less than 50 KiB at both nodes together, without its senders. Within
+/// half a second after its last message is handled, the subscription frees its buffers and its lane. A subscriber that
+/// is not in a call to receive keeps the lane until its next call. A worker, a server, and a merge that spins keep
+/// their lanes.
+///
+/// Each sender has a lane, too, until the program drops it: 32 KiB for `Bytes`, by default. That lane keeps handled
+/// messages, with what they own on the heap, for some further sends, or until the program calls `reclaim`.
+///
+/// `Bytes` of up to 512 bytes that arrive from another node share blocks of 4 KiB, of which up to an eighth stays
+/// unused. A message that the program keeps can hold a whole block. To keep a few of many messages for long, copy them
+/// with `Bytes::copy_from_slice`. A topic does so for the `Bytes` that it retains, or queues for a pool.
 pub struct Topic<T: Message> {
     state: Arc<TopicState>,
     group: Group<T>,
@@ -112,6 +126,9 @@ impl<T: Message> Topic<T> {
     ///
     /// [`Group::remove`] ends a subscription as [`remove`](Self::remove) does. [`Group::leave`] ends that of another
     /// node after what this node has sent to it.
+    ///
+    /// For `send_keyed` and `send_next` of an outbox, a pool is one subscriber. So a plain subscriber beside it takes a
+    /// share of those messages. Use a `Publisher` if an auditor has to get all.
     pub fn group(&self) -> &Group<T> {
         &self.group
     }

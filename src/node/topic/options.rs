@@ -121,7 +121,7 @@ impl<'a> TopicOptions<'a> {
     ///
     /// At that limit a pool applies backpressure, and a service is [busy](super::AskError::Busy). A message counts with
     /// its size in postcard, and the last one may exceed the limit. The lane of each sender still holds the
-    /// [capacity](Self::capacity).
+    /// [capacity](Self::capacity), so lower both limits to bound the memory. No job counts for more than the limit.
     ///
     /// Beside a slow worker, or while repeated jobs wait, a pool or a service still accepts a message for a worker that
     /// has less than an even share of the limit. So a stuck worker costs only its own jobs. In all, that makes twice
@@ -153,6 +153,8 @@ impl<'a> TopicOptions<'a> {
     ///
     /// The node does not free a topic that retains a message, unless it is [temporary](Self::temporary). A retained
     /// message does not count as [unheard](crate::node::TopicStats::unheard).
+    ///
+    /// The node keeps up to twice as many messages for a late subscriber that still catches up.
     pub fn retain(mut self, messages: usize) -> Self {
         self.policy.retain = messages;
         self
@@ -173,6 +175,14 @@ impl<'a> TopicOptions<'a> {
     ///
     /// Its jobs wait meanwhile, and a full pool applies backpressure. After that time they are
     /// [undelivered](Topic::undelivered), and later messages go only to the other subscribers.
+    ///
+    /// - With a time of 0, a pool ends with its last worker, and misses jobs without a report.
+    /// - A killed worker counts as gone only when its node is declared dead, or starts again under the same name.
+    /// - A lingering pool counts as no subscriber. It gets no turn or key of an outbox while another subscriber is
+    ///   there, and [`Topic::slowest`] does not name it.
+    /// - `Topic::flush` waits for its jobs, and so does `Node::leave` within its limit. A leaving node takes new
+    ///   workers.
+    /// - A service does not linger.
     pub fn linger(mut self, time: Duration) -> Self {
         self.policy.linger = time;
         self
@@ -194,6 +204,12 @@ impl<'a> TopicOptions<'a> {
     ///
     /// The worker is not interrupted. Until it has finished, this node gives its keys to the other workers. It also
     /// does that if jobs wait at the worker, and it has begun no job of any publisher for so long.
+    ///
+    /// Each time that such a worker continues, it may take four times as long, until it finishes a job of this node. So
+    /// a job also begins if all workers read less often than the limit.
+    ///
+    /// A job that finishes after its time limit is repeated all the same. If all workers hang, the repeat waits for a
+    /// free one.
     pub fn job_timeout(mut self, time: Duration) -> Self {
         self.policy.job_timeout = Some(time);
         self
@@ -203,6 +219,14 @@ impl<'a> TopicOptions<'a> {
     ///
     /// A job is repeated if its worker is lost, refuses it, gives it back, or exceeds the
     /// [time limit](Self::job_timeout).
+    ///
+    /// A job without a key prefers a worker that has not tried it, but that worker may be busy for long. So the job can
+    /// also return to a worker that has tried it, after 100 ms. Each repeat doubles that delay, up to 3.2 s. The last
+    /// try waits for a worker that has not tried the job; only a time limit tells the pool that such a worker hangs.
+    /// Once all workers have tried a job, it returns at once.
+    ///
+    /// New jobs with other keys do not wait for a repeated one. A worker that has refused two jobs in a row gets one
+    /// job in 100 ms, unless all workers refuse.
     pub fn redeliver(mut self, times: u32) -> Self {
         self.policy.repeats_max = times;
         self

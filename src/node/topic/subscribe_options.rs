@@ -46,6 +46,36 @@ impl<'a, T: Message> SubscribeOptions<'a, T> {
     }
 
     /// Makes the subscriber a worker of the pool with this name. One worker of each pool gets a message.
+    ///
+    /// If a worker publishes its results on another topic, the result of a finished job can still be lost with the
+    /// worker's node. After a gap among the results, send the unanswered jobs again.
+    ///
+    /// # Batches and several pools
+    ///
+    /// A worker holds one repeated job of a publisher at a time. So the jobs of a killed worker come back one in each
+    /// batch.
+    ///
+    /// A merge has no `handled`, so the jobs of a stage in a merge never finish. To write batches of several pools,
+    /// read their stages in a `select!`, or in a thread each. Stages suit any `select!`: without `handled`, a job is
+    /// unfinished until its own receiver is asked for the next one.
+    ///
+    /// A worker that is busy with another input of its merge or `select!` does not count as idle. After a `try_` call
+    /// of the receiver itself has found no job, the worker counts as idle, whatever it does next. So merge the inputs
+    /// that a worker reads by `try_` calls.
+    ///
+    /// # Closing a worker or a server
+    ///
+    /// After [`Receiver::close`], a stage or a server gets `Closed` when no further job comes, and can finish its last
+    /// jobs after that. The replies of such a server outlive its receiver. A job that is given back then needs another
+    /// worker. After `Topic::drain` or `Node::leave` alone, or if the receiver becomes a stage only after its close,
+    /// `Closed` comes when all jobs are finished.
+    ///
+    /// The last worker or server also gets the jobs that wait in the pool, within the usual limits: its prefetch, and
+    /// one repeat at a time. Any worker can become the last one. So read with a time limit, and finish the open jobs
+    /// when it ends.
+    ///
+    /// A worker on a leaving node also finishes that node's own jobs. If the time limit of `leave` ends first, it
+    /// returns false, and the unfinished jobs are repeated.
     pub fn pool(mut self, name: impl Into<String>) -> Self {
         self.pool = Some(name.into());
         self
@@ -55,6 +85,9 @@ impl<'a, T: Message> SubscribeOptions<'a, T> {
     /// keys again.
     ///
     /// Of two workers of a pool with one id, that of the later process gets the keys.
+    ///
+    /// An id without a pool gives a plain subscriber the same share of an outbox's keys after each restart. When a key
+    /// moves between plain subscribers, the new one does not wait for the old one.
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.plan.id = Some(id.into());
         self
@@ -63,6 +96,10 @@ impl<'a, T: Message> SubscribeOptions<'a, T> {
     /// Sets how many unfinished jobs of each publisher's node a worker holds: 1 to 65,536, and 64 by default.
     ///
     /// A higher number gives a higher rate. A job that waits behind a long one is recalled for an idle worker.
+    ///
+    /// A worker begins the jobs of all publishers in the order in which they have arrived. So a job can wait there for
+    /// the number of busy publishers × the prefetch × the time of a job. A worker on another node gets no further job
+    /// while those that it has not begun reach the publisher's `Builder::unhandled_max`.
     pub fn prefetch(mut self, jobs: usize) -> Self {
         self.prefetch = Some(jobs);
         self
@@ -74,6 +111,9 @@ impl<'a, T: Message> SubscribeOptions<'a, T> {
     /// [`Gap`](super::Gap) that says [`TooOld`](super::Undeliverable::TooOld). It also gets a gap if this run of the
     /// node is not there within five seconds. A later run of the node begins with its first message. A number that the
     /// node has not reached counts as its present one.
+    ///
+    /// Neither kind of gap has a count, so each adds 1 to [`Receiver::missed`]. If the subscriber is declared dead and
+    /// returns, it continues after its last number, behind a gap without a count.
     pub fn after(mut self, node: &NodeId, seq: Seq) -> Self {
         self.plan.starts.push((node.clone(), seq));
         self

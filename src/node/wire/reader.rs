@@ -12,6 +12,9 @@
 //!
 //! A full reader relies on one thing that quinn does not promise: an unordered read returns the lowest offset first,
 //! also if it is a read of no bytes. `.ci/long quinn` runs the tests of this file against the newest quinn.
+//!
+//! The connection still breaks if the retransmissions for more than 1,024 separate gaps of one stream arrive in one
+//! burst. The nodes then reconnect, and lose no message.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};

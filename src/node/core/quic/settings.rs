@@ -1,4 +1,7 @@
 //! The settings of QUIC for the connections that carry links: streams, windows, datagrams and keep-alives.
+//!
+//! The busy subscriptions of one connection take turns, packet by packet. So they share the line evenly, and a request
+//! waits for about one packet of each.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -19,6 +19,13 @@ use crate::node::topic::loss::Undeliverable;
 /// A subscriber is slow when it stays at its limit for the topic's [`patience`](crate::node::TopicOptions::patience).
 /// On another node, the limit is [`unhandled_max`](crate::node::Builder::unhandled_max). On this node, it is a full
 /// lane.
+///
+/// A subscriber that clears much of its backlog within each patience is never slow. The publisher then runs at its
+/// speed.
+///
+/// With `Skip` or `Remove`, a pool has a queue of its `capacity` for the keys of each worker, and one for the jobs
+/// without a key. A queue that stays full for the patience is slow: its jobs are skipped until it is half empty. The
+/// workers get no gap.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Slow {

@@ -225,7 +225,8 @@ pub enum AskError {
     /// The service has no server, or its last one has gone before it got the request.
     NoServer,
     /// As many requests wait for the key's server, or for any one, as the service's
-    /// [capacity](crate::node::TopicOptions::capacity) allows.
+    /// [capacity](crate::node::TopicOptions::capacity) allows. Or its
+    /// [limit in bytes](crate::node::TopicOptions::capacity_bytes) is reached.
     Busy,
     /// This node has left before a server got the request.
     Left,

@@ -61,7 +61,7 @@ impl TopicOptions<'_> {
     /// Returns the service of this name, with these settings if it is new.
     ///
     /// The [schema](Self::schema) and [`message_max`](Self::message_max) apply to requests and answers. The
-    /// [capacity](Self::capacity) is how many requests may wait for a free server.
+    /// [capacity](Self::capacity) is how many requests may wait for a free server, on the asker's node.
     ///
     /// # Errors
     ///
@@ -130,7 +130,37 @@ impl<Q: Message, A: Message> Service<Q, A> {
     /// Creates a server: a receiver of requests from all nodes, each with its reply.
     ///
     /// The server holds a request until the reply is sent or dropped. The receiver stays open until this node leaves,
-    /// or the server is [drained](Self::drain). Dropping the receiver ends the requests that the server holds.
+    /// or the server is [drained](Self::drain). Dropping the receiver ends the requests that the server holds,
+    /// unless it was [closed](super::SubscribeOptions::pool) and has returned `Closed`.
+    ///
+    /// # A supervised server
+    ///
+    /// A `Kept` keeps the receiver while its worker restarts. By default it lends a message again after a panic. Switch
+    /// that off for requests that must not run twice:
+    ///
+    /// ```rust
+    /// use mainspring::node::{AskError, Node};
+    /// use mainspring::supervise::{Child, Kept, Supervisor};
+    ///
+    /// fn main() -> Result<(), Box<dyn std::error::Error>> {
+    ///     let folder = tempfile::tempdir()?;
+    ///     let node = Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
+    ///     let shares = node.service::<u32, u32>("shares")?;
+    ///
+    ///     let inbox = Kept::new(shares.serve()?).redeliver(0);
+    ///     let worker = Child::thread("worker", move |cx| {
+    ///         while let Ok(loan) = inbox.lend(&cx) {
+    ///             let share = 100 / loan.0; // panics for 0
+    ///             loan.done().1.send(share).ok();
+    ///         }
+    ///     });
+    ///     let _app = Supervisor::builder("app").child(worker).start_blocking()?;
+    ///
+    ///     assert!(matches!(shares.ask(0).wait(), Err(AskError::Unanswered { .. })));
+    ///     assert_eq!(shares.ask(4).wait()?, 25); // from the second life
+    ///     Ok(())
+    /// }
+    /// ```
     ///
     /// # Errors
     ///
@@ -160,6 +190,8 @@ impl<Q: Message, A: Message> Service<Q, A> {
     ///
     /// New requests go to the other servers. The receiver closes when all replies are sent or dropped. `server` is the
     /// receiver, or its address.
+    ///
+    /// The last server also gets the requests that wait at their askers by then.
     ///
     /// # Deadlocks
     ///

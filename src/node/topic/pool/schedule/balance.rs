@@ -4,6 +4,17 @@
 //! only if another worker has said that it is idle, or if the workers' own counts show that this one falls behind.
 //! Even that knowledge is old when the job arrives. So a job is *moved* twice at most, and then leaves only a worker
 //! that stalls for longer each time. The job therefore begins, whatever the other publishers do.
+//!
+//! A recall is forced, and is no move, if the worker drains beside an active one, if a key has another owner, or if the
+//! worker has begun nothing for a whole time limit. A job without a key is moved in two cases:
+//!
+//! - It has waited for a whole tick, and another worker is idle. An idle worker first gets the jobs that wait in the
+//!   pool, so it causes no move while there are any.
+//! - It has waited while the other workers have begun more jobs than all prefetches together, and its worker less than
+//!   a quarter of its share. That finds a hung or slow worker under a steady backlog.
+//!
+//! Moved jobs wait in the pool again. They go to idle workers first, and a worker gets only as many as it will soon
+//! begin. So long jobs also reach the workers that join later.
 
 use std::time::{Duration, Instant};
 
