@@ -43,7 +43,7 @@ pub mod hot_threads {}
 #[cfg_attr(doc, doc = include_str!("../docs/rustdoc/progress.md"))]
 pub mod progress {}
 
-#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/journal_first.md"))]
+/// See [Stages in front of a service](mod@crate::progress#stages-in-front-of-a-service).
 pub mod journal_first {}
 
 #[cfg_attr(doc, doc = include_str!("../docs/rustdoc/events.md"))]

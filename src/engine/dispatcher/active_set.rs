@@ -25,6 +25,8 @@
 //!
 //! **The flag stays set** while a source is idle, also if its bit was set and a pass finds no message. The pass that
 //! assigns numbers to its messages clears the flag.
+//!
+//! At most 262,144 sources of a shard can be idle. Each one beyond stays active.
 
 use slab::Slab;
 

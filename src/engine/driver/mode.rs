@@ -5,7 +5,56 @@ use std::sync::Arc;
 
 /// Which threads run the dispatcher.
 ///
-/// [Embedding](crate::embedding#drives) compares the drives: which call runs a pass, and what that costs.
+/// [Embedding](crate::embedding#drives) compares the drives.
+///
+/// # Blocking
+///
+/// Each method says what it waits for. This section is for a program that has to go on while one of its threads is
+/// suspended. It describes the default drive. A *short lock* is never held during a wait. The allocator can have locks,
+/// too.
+///
+/// **These calls can hold a [shard](crate::how_it_works#words)**, so a thread that is suspended in one can stop a
+/// channel:
+///
+/// - Receiving, and making or dropping a receiver.
+/// - Each call of a group or an outbox. Its members and writers share one shard, and stop each other.
+/// - Gates, fences, notices, closing a receiver or the engine, `Engine::pass`, and uniting two shards.
+/// - `Sender::source`, and the drop of a sender that a gate waits for, or whose receiver has left.
+/// - A sender that needs a number while a gate, a fence, a notice or an outbox's mark waits for a pass, or after it was
+///   fenced or closed.
+/// - Making the first sender of a receiver. Making any sender of a channel with `prefault` or `spin`, whose receiver
+///   must not allocate.
+/// - A send to a `SharedReceiver`.
+///
+/// **These calls can wait for a suspended thread:**
+///
+/// - Clones of one `SharedSender` wait for each other, also in `try_send` and beyond the limit of `send_timeout`.
+/// - Making a sender, dropping one that never sent, and `stats` share the short lock of the receiver's table of lanes.
+///   So do the receiver's `len`, `is_empty`, merging and drop, and receiving behind another receiver, from a group or
+///   from an outbox.
+/// - Making a receiver, a group or an outbox shares a short lock of the engine with `stats`.
+/// - Receiving the next run can take the short lock of the overflow queue, which a pass takes, too.
+/// - A group's backlog has a short lock. A broadcaster takes it to number its own message, or to take slots back. A
+///   member takes it if it is behind, or if a lane waits for it.
+/// - A send waits while a fence or a close is deciding about its lane. A sender's first message and its drop wait while
+///   another thread unites its shard or closes the engine.
+/// - `send_stamped` waits for the holder of its shard. So can a `try_` call that finds nothing, a thread's batch that
+///   is not full, and a receiver's `is_closed` after its last source has ended.
+/// - A waiter for the clock waits for the thread that has the sweeper's list, whichever channel that thread uses. That
+///   can be another waiter, a busy receiver, a `send_stamped` after the first message of any lane, or the drop of a
+///   sender.
+/// - A claim that a reader can look up, such as a reservation, takes one of the engine's 13 *places for claims* for a
+///   few instructions. It waits if suspended threads have all of them.
+/// - While over 1,024 changes wait for another thread's pass, a call that adds one, such as the drop of a receiver,
+///   sleeps for about 70 µs.
+///
+/// **A task's wake-up is not lock-free.** If a sender is suspended between taking the waker and calling it, the task
+/// stays asleep, or its next poll waits. Outside Linux, the same holds for a sender inside `Thread::unpark`.
+///
+/// **An empty `try_recv` is wait-free** while nothing is sent, and no sender comes or goes, except for a rare sweep.
+/// But it needs a pass while claimed numbers of its shard are not handed out yet. It always needs one at a receiver
+/// that has a prepared notice, is in a follower's group, or has more than 64 outboxes. In the other drives, senders
+/// count towards these 64.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub enum Drive {
@@ -109,6 +158,48 @@ impl Drive {
     ///
     /// The hook must not panic. The panic would continue in the call that has called the hook, and could leave a join
     /// or a leave half done.
+    ///
+    /// # A thread of your own
+    ///
+    /// The hook can wake a thread with a priority or a core of your choice:
+    ///
+    /// ```rust
+    /// use mainspring::{Drive, Engine};
+    /// use std::sync::mpsc::sync_channel;
+    /// use std::time::Duration;
+    ///
+    /// fn main() -> Result<(), Box<dyn std::error::Error>> {
+    ///     let (due, is_due) = sync_channel(1); // one place is enough: a pass finds all earlier messages
+    ///     let hook = {
+    ///         let due = due.clone();
+    ///         move || {
+    ///             due.try_send(true).ok();
+    ///         }
+    ///     };
+    ///     let engine = Engine::builder().drive(Drive::manual(hook)).build()?;
+    ///     let passing = engine.clone();
+    ///     let driver = std::thread::spawn(move || {
+    ///         // Here: pin it, give it a priority.
+    ///         while is_due.recv() == Ok(true) {
+    ///             passing.run_until_idle();
+    ///         }
+    ///     });
+    ///     let (mut tx, mut rx) = engine.channel();
+    ///     let worker = std::thread::spawn(move || rx.messages().count());
+    ///     for n in 0..100 {
+    ///         tx.send(n)?;
+    ///     }
+    ///     assert!(engine.close(Duration::from_secs(10)).is_clean());
+    ///     due.send(false)?;
+    ///     driver.join().unwrap();
+    ///     assert_eq!(worker.join().unwrap(), 100);
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// With real-time priorities, give that thread the highest one. Let it also call `Engine::close`, which runs passes
+    /// with every drive. If a thread of low priority can hold a shard, the others have to wait in calls that park, such
+    /// as `recv`. A loop around `try_recv`, [`Idle::Spin`] and [`Idle::Yield`] do not free their core for it.
     pub fn manual(hook: impl Fn() + Send + Sync + 'static) -> Self {
         Self::Manual(Hook(Arc::new(hook)))
     }

@@ -25,8 +25,7 @@ use crate::sync::Arc;
 ///   was done before the mark was submitted.
 ///
 /// A mark can have a [callback](Self::submit_then). A [gate](Self::gate) is a mark that waits until senders have ended.
-/// A [fence](Self::fence) ends them first. The page [Events](crate::own_events) compares them, and tells what they
-/// cost.
+/// A [fence](Self::fence) ends them first. The page [Events](crate::own_events) compares them.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -45,6 +44,16 @@ use crate::sync::Arc;
 /// assert!(done > seq);
 /// # Ok(()) }
 /// ```
+///
+/// # Costs
+///
+/// | operation | cost |
+/// |---|---|
+/// | `Marker::mark` | one compare-and-swap of the clock |
+/// | `Marker::submit` | an allocation of about 180 bytes, and a few compare-and-swaps |
+/// | a gate that stays shut | nothing, however many there are |
+/// | a fence | a heavy memory barrier for each shard, and some work for each source; its senders pay nothing |
+/// | a receiver that gets no notices | nothing |
 #[derive(Clone)]
 pub struct Marker {
     shard: Arc<Shard>,
@@ -182,6 +191,23 @@ impl Marker {
     /// Submits a [gate](Self::gate), and calls `then` once the gate has its number.
     ///
     /// See [`submit_then`](Self::submit_then) for what `then` may do.
+    ///
+    /// ```rust
+    /// fn main() -> Result<(), Box<dyn std::error::Error>> {
+    ///     let engine = mainspring::Engine::new();
+    ///     let (mut tx, mut desk) = engine.channel();
+    ///     let (log, logged) = std::sync::mpsc::channel(); // its `send` never waits
+    ///     engine.marker().gate_then(&[tx.source()], move |seq| {
+    ///         log.send((seq, "the worker is gone")).ok();
+    ///     })?;
+    ///     std::thread::spawn(move || tx.send("the last word")); // the sender ends with the thread
+    ///
+    ///     let (sent, _) = desk.recv()?;
+    ///     let (gone, _) = logged.recv()?;
+    ///     assert!(sent < gone?);
+    ///     Ok(())
+    /// }
+    /// ```
     ///
     /// # Blocking
     ///

@@ -45,6 +45,12 @@ use crate::sync::{Arc, ThreadBudget};
 ///
 /// If the reply is dropped without an answer, the `Answer` returns [`Dropped`](AnswerError::Dropped). That covers each
 /// way to lose a request: a receiver that is dropped, a service that panics.
+///
+/// # Closing
+///
+/// For [`Engine::close`](crate::Engine::close) to wait for an answer, hold the progress of the worker's receiver, and
+/// answer before the worker asks for its next message. The close does not wait for a reply that was passed on to
+/// another thread. A late reply returns its value, and the report can be clean all the same.
 #[must_use = "dropping a reply tells the `Answer` that there is none"]
 pub struct Reply<R> {
     oneshot: Arc<OneShot<R>>,
@@ -271,6 +277,8 @@ impl<R> Answer<R> {
     }
 
     /// Takes the answer if it is there. Runs no pass.
+    ///
+    /// Takes a short lock, which only the [`Reply`] shares.
     ///
     /// # Errors
     ///

@@ -48,7 +48,8 @@ impl<T: Send + 'static> FollowerGroup<T> {
 
     /// Creates a receiver, and makes it a member.
     ///
-    /// It gets what the follower delivers from then on, even if that was forwarded before the call.
+    /// It gets what is forwarded after the call. It gets nothing that was forwarded before, even if the follower
+    /// delivers that later.
     pub fn subscribe(&self) -> Receiver<T> {
         self.group.subscribe()
     }

@@ -23,7 +23,7 @@ const START_MAX: u64 = 1 << 63;
 
 /// The properties of a new engine. Created by [`Engine::builder`].
 ///
-/// [Embedding](crate::embedding#capacities-and-memory) says how to choose the sizes, and what they cost.
+/// [Embedding](crate::embedding#capacities-and-memory) says how to choose the sizes.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -33,6 +33,34 @@ const START_MAX: u64 = 1 << 63;
 /// assert_eq!(tx.send_stamped("first")?, Seq::new(42));
 /// # Ok(()) }
 /// ```
+///
+/// # Memory
+///
+/// | what | takes |
+/// |---|---|
+/// | an idle receiver or member of a group, with one source | at most 4 KB |
+/// | each entry of [`inbox`](Self::inbox) beyond the default | 24 bytes |
+/// | a member in each further group | about 900 bytes |
+/// | a group | about 3 KB, and 700 bytes for each broadcaster |
+/// | the shard of a group, an outbox, or a receiver that is no subscriber | about 2 KB |
+/// | a sender, a target of an outbox, a broadcaster | about 1 KB |
+/// | an outbox | about 1 KB, and 2 bytes for each message of its capacity |
+/// | the slots of a lane, from its first message until both sides are gone | capacity × the size of a message |
+/// | the first message and the drop of a `Sender` | one small allocation each, until the next pass |
+/// | `Clock::reached` or `Progress::reached`, if it has to wait | 72 bytes |
+/// | a call of a shared handle that has to wait | one small allocation, and a place in a queue |
+///
+/// Without [`prefault`](Options::prefault), the resident part of a lane grows with its largest backlog, and can be a
+/// multiple of it.
+///
+/// A *reservation* holds the numbers of unread messages until they are handed out, and takes about 110 bytes. A sender
+/// allocates two at its first message, and keeps up to eight. Each `send_stamped` needs one. Beyond a backlog of eight
+/// such calls in a row, 1,100 bytes serve up to 64 more.
+///
+/// An engine with 1,024 shards or more allocates the busy parts of 256 channels at once, about 260 KB, so that they
+/// share pages. So one in 256 calls that make a receiver or a `Sender` takes longer.
+///
+/// The lists and tables of the engine shrink after many channels, senders or members were dropped.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Builder {
@@ -68,6 +96,33 @@ impl Builder {
     /// Sets how many entries an inbox allocates ahead: 16 by default, rounded up to a power of two.
     ///
     /// An entry is a run: adjacent messages of one lane. This is no limit: an inbox grows when it has to.
+    ///
+    /// # The memory of a backlog
+    ///
+    /// In the worst case, each unread message is a run of its own. That happens if messages get their numbers one by
+    /// one while the receiver does not read.
+    ///
+    /// | the backlog of | takes at most |
+    /// |---|---|
+    /// | a receiver | the sum of its lanes' capacities × 32 bytes |
+    /// | a group | broadcasters × capacity × 56 bytes, and 200 bytes for each member that is behind |
+    ///
+    /// - A queue grows by doubling, so its allocation can be up to twice its content.
+    /// - The lane of a dropped sender counts until it is read, and its end can take one more entry.
+    /// - An outbox that sends to all members counts as a broadcaster.
+    /// - A skipping member that does not read keeps the lanes of dropped broadcasters with their slots, at most as many
+    ///   lanes as the capacity. Let short tasks use a `SharedBroadcaster`.
+    /// - A group with skipping members can have twice as many entries, since a gap takes one, too.
+    ///
+    /// When a backlog was read, its memory is kept if it had at most 1,024 runs, or at most twice as many as a recent
+    /// backlog. So a backlog that repeats allocates nothing. The memory of a larger one is freed at once.
+    ///
+    /// Kept memory is freed after many runs that did not need it: 16 times the longest recent backlog, and at least
+    /// 65,536. The engine counts runs, not time, so a receiver that gets no more messages keeps that memory until it is
+    /// dropped.
+    ///
+    /// With [`Options::prefault`] or [`Options::spin`], a receiver allocates the worst case for each lane when that
+    /// lane joins. So does each receiver that shares a shard with a spinning handle.
     pub fn inbox(mut self, entries: usize) -> Self {
         self.inbox = entries;
         self
@@ -87,7 +142,8 @@ impl Builder {
     /// is behind in [time](crate::ReceiverStats::lag_time).
     ///
     /// To read the system's clock costs more than a pass. Each receiver also publishes its position with every message.
-    /// And round trips take longer: see [Embedding](crate::embedding#statistics).
+    /// And a single message needs a whole pass, so it takes about eleven times the instructions. Without timestamps, a
+    /// call reads the system's clock only while it waits.
     pub fn timestamps(mut self, on: bool) -> Self {
         self.timestamps = on;
         self
@@ -179,10 +235,11 @@ impl<'a, T: Send + 'static> Options<'a, T> {
         self
     }
 
-    /// Has each end allocate and touch its memory when it is made. Otherwise a lane gets it with its first message.
+    /// Has each handle allocate and touch its memory when it is made. Otherwise a lane gets it with its first message.
     ///
     /// For each lane that joins, the receiver also allocates the memory of the longest possible
-    /// [backlog](crate::embedding#the-memory-of-a-backlog).
+    /// [backlog](Builder::inbox). A group does so once for each broadcaster. A `Sender` also allocates a reservation
+    /// of about 110 bytes for each slot.
     pub fn prefault(mut self) -> Self {
         self.spec.prefaults = true;
         self
@@ -193,6 +250,13 @@ impl<'a, T: Send + 'static> Options<'a, T> {
     /// Sending and receiving then make no system call and no allocation, so each waiting thread needs a core of its
     /// own. Time limits and closing still end a wait, and tasks park as always. A [merge](Receiver::merge) spins if one
     /// of its receivers does. [Hot threads](crate::hot_threads#spinning) names the exceptions.
+    ///
+    /// Senders, broadcasters and subscribers spin if their receiver or group was made with this option. A receiver that
+    /// [joins](crate::Group::join) a group keeps its own setting. So for a skipping member that parks in a spinning
+    /// group, subscribe to another group, and then join.
+    ///
+    /// A spinning handle sweeps no other channel, so its `recv_event` reports the clock only as far as other threads
+    /// have moved it. Beside a waiter for the clock or for events, its passes can sweep, and pass a heavy barrier.
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {

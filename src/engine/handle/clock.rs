@@ -96,7 +96,7 @@ impl Clock {
     ///
     /// Blocks the thread until then, and has messages numbered as the [`Drive`](crate::Drive) allows, also for
     /// receivers that are not reading. Beside traffic, it learns of their messages
-    /// [within about a millisecond](crate::how_it_works#waiting-for-the-clock). In a task, use
+    /// [within about a millisecond](crate::how_it_works#promises). In a task, use
     /// [`reached`](Self::reached).
     ///
     /// # Errors
@@ -120,6 +120,9 @@ impl Clock {
     }
 
     /// Returns a future that is ready when the clock has reached `seq`, with the clock's number then.
+    ///
+    /// Beside traffic, the task learns of unread messages by a timer that runs in real time. In a test with tokio's
+    /// paused time, call [`Engine::pass`](crate::Engine::pass) after such a message.
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {

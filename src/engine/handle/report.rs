@@ -30,6 +30,8 @@ pub struct Closing {
 }
 
 /// The messages that were sent to a receiver, and that it has not received or not finished.
+///
+/// A receiver that was dropped has nothing unfinished, also if its thread has panicked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]

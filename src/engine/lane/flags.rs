@@ -23,8 +23,7 @@
 //! publishes the run: the receiver that reads the run may set the flag again. A pass sets the flag on a lane that the
 //! next passes will not poll. The sender must not clear it. A sender that is delayed after its publication would clear
 //! the flag of a *later* wait, on behalf of a message that has long had its sequence number, and the next message would
-//! wake nothing. A lane with a bell also loses the flag in the pass that adds it, unless a waiter for the clock
-//! relies on the flags.
+//! wake nothing.
 //!
 //! **`NEEDS_RING`** is for the lane of a `Sender` in the default drive, which has a bit in its receiver's doorbell
 //! (`wait/doorbell.rs`). The sender sets the bit, and wakes the receiver if that is parked. It runs no pass: the

@@ -153,7 +153,7 @@ impl<T: Send + 'static> Broadcaster<T> {
     ///
     /// # Blocking
     ///
-    /// Wait-free while the lane has a free slot, with [these exceptions](crate::how_it_works#blocking).
+    /// Wait-free while the lane has a free slot, with [these exceptions](crate::Drive#blocking).
     ///
     /// Blocks the thread while the lane is full, until the slowest member
     /// reads. In a task, use [`send_async`](Self::send_async).
@@ -389,6 +389,9 @@ impl<T: Send + 'static> Broadcaster<T> {
     ///
     /// Otherwise [further sends](Self#memory) drop them. A message without a sequence number stays, also
     /// in a group without members: call [`stamped`](Self::stamped) first.
+    ///
+    /// The messages of a dropped broadcaster are dropped together, when the last of them is read. If a pass finds that
+    /// they have no reader, they stay until the next member or broadcaster ends.
     ///
     /// # Panics
     ///

@@ -51,6 +51,9 @@ const LANES_PER_PASS: usize = 64;
 /// A group is no source of its members, so it keeps none of them open. Its broadcasters are sources, and so are the
 /// outboxes to which the group was [added](crate::Outbox::add_group). A member that changes between groups can be
 /// [kept open](Receiver::keep_open).
+///
+/// If a send overlaps a join or a leave, the member may or may not get that broadcast. Joining and leaving take time
+/// for each busy broadcaster of the group, and for each quiet one, too, while a pass is due.
 pub struct Group<T: Send + 'static> {
     pub(crate) state: Arc<GroupState>,
     /// The type of the members' messages.
@@ -89,6 +92,10 @@ impl<T: Send + 'static> Group<T> {
     ///
     /// The member skips in each group that it joins. An outbox selects it neither by key nor by turn. It cannot be a
     /// [stage](Receiver::stage).
+    ///
+    /// Each message costs the member a memory fence. A `try_send` that fails costs it no message. Its `len` counts only
+    /// the messages that it can still receive. A clock covers the messages and the gaps that it has received. For a
+    /// member of several groups, a gap can also count losses that follow another group's next message.
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -186,6 +193,8 @@ impl<T: Send + 'static> Group<T> {
     /// Returns false if the receiver is no member.
     ///
     /// A [skipping member](Self::subscribe_skipping) keeps at most one capacity, and counts the rest as missed.
+    ///
+    /// Any other member applies backpressure until it has read these broadcasts, or is removed or dropped.
     pub fn leave(&self, member: &Address<T>) -> bool {
         self.state.leave(&member.endpoint)
     }
@@ -201,6 +210,8 @@ impl<T: Send + 'static> Group<T> {
     ///
     /// A message that the receiver is reading at this moment stays valid, and its slot is not free before the receiver
     /// has finished: that is a message in a [`Ref`](crate::Ref), or in a batch by reference.
+    ///
+    /// A clock that the receiver is told does not cover the lost broadcasts.
     pub fn remove(&self, member: &Address<T>) -> bool {
         self.state.ask_owner_to_end(&member.endpoint, Ending::Remove)
             || self.state.end_membership(&member.endpoint, true)

@@ -27,6 +27,8 @@ use crate::sync::{Arc, Ordering::Relaxed, ThreadBudget, cooperative};
 ///
 /// The handle keeps the state that it has read last. A clone belongs to the same slot and has read the same state.
 ///
+/// The drop of a slot's last reader takes the short lock of the slot's waiters.
+///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let engine = mainspring::Engine::new();

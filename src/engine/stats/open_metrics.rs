@@ -70,7 +70,27 @@ impl Stats {
     /// The text is a whole exposition, with its end. So each engine needs an endpoint of its own.
     ///
     /// The names of all families begin with `mainspring_`. Receivers and outboxes have the labels `id` and, if they
-    /// were given one, `name`. [Embedding](crate::embedding#metrics) lists the families.
+    /// were given one, `name`. The content type is [`Self::OPEN_METRICS_TYPE`].
+    ///
+    /// - `clock`, `clock_age_seconds` (only with timestamps): the last sequence number, and the time since.
+    /// - `passes_total`, `short_ways_total`, `kicks_total`: full passes; how often a receiver has claimed numbers
+    ///   without a pass, for one message or a run; requested passes.
+    /// - `discarded_total`: messages that leaving receivers had not read.
+    /// - `receiver_received_total`, `receiver_missed_total`: messages received; lost by skipping, by removal from a
+    ///   group, or in the gaps of a topic.
+    /// - `receiver_depth`, `receiver_lag`: messages sent and not received; those that have a sequence number.
+    /// - `receiver_lag_seconds` (only with timestamps): the age of the oldest message that is not handled.
+    /// - `receiver_handled`: the number up to which everything is handled; with timestamps, or once its progress was
+    ///   asked for.
+    /// - `receiver_lanes`, `receiver_held_up_lanes`: lanes; blocked lanes by `reason`: `lane_full`, `behind`, and
+    ///   `inbox_full`, which is always 0.
+    /// - `receiver_inbox_entries`, `receiver_inbox_capacity`: runs in the inbox; the entries that it has allocated
+    ///   ahead, or the runs if these are more. Equal values block nothing.
+    /// - `receiver_stalls_total`, `outbox_stalls_total`: how often a sender had to wait: for a lane to this receiver,
+    ///   or because this outbox itself was full.
+    /// - `outbox_sent_total`, `outbox_depth`, `outbox_capacity`: messages sent; without a number; how many of these it
+    ///   holds.
+    /// - `outbox_held_by`: 1 for the receiver (`receiver_id`, `receiver`) whose lane from the outbox is full.
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -14,6 +14,9 @@
 //! are in a [`ReadySet`].
 //!
 //! A merge has a doorbell, too, with a bit for each input. The parker of an input relays each ring to it.
+//!
+//! Ringing costs the sender one locked instruction, or four beyond a receiver's first 63 lanes, and as many again for
+//! an input of a merge. In a stream that price would be wasted, so a busy lane stops ringing.
 
 use once_cell::race::OnceBox;
 

@@ -1,4 +1,23 @@
 //! The parking steps, which threads and tasks share, and the passes that a waiter runs while it spins.
+//!
+//! Before its last look, a waiter passes a fence. That is enough if the thread that ends the wait passes one, too.
+//! Passes and claims always do. A thread that publishes something for each message does so only on request, since a
+//! fence would slow its stream. The request takes one heavy barrier, and so does each park without a request.
+//!
+//! | a wait for | needs a fence of | which is requested |
+//! |---|---|---|
+//! | a message | each sender; ringing counts as one | by a park soon after the last one |
+//! | a free slot, in one lane or at any member | the receivers | by a park soon after the last one |
+//! | a receiver's progress | that receiver | by each park |
+//! | the clock | each sender whose lane the sweeper lists | by each park without a watcher, through the wake-up flag |
+//! | a message's own number, an entry in an outbox's log, a state | passes and claims | never: they always pass one |
+//!
+//! A request ends after a number of messages without a park. So a waiter that parks often keeps its request alive, and
+//! needs no heavy barrier. A wait for an event needs the fences for a message and those for the clock. Only
+//! `Engine::close` passes a heavy barrier at each park.
+//!
+//! Four waits bypass these steps: a task that receives single messages, the queue of a `SharedSender`, a task whose
+//! value is in that queue, and a task that waits for a `Slot`.
 
 use std::task::Waker;
 

@@ -6,6 +6,9 @@
 //! - A **task** has no time limit, and may never be polled again. So it leaves the watch to the timer thread, which
 //!   wakes one waiter after each interval. A waiter that has not parked again is not in the list, so the timer wakes
 //!   another one next. While none of them sweeps, it wakes more and more at once. The timer thread never sweeps.
+//!
+//! So a thousand tasks whose executor is busy can delay the other waiters by 20 ms. Without threads, as in WebAssembly,
+//! the flags stay set. The other drives and followers have no watcher.
 
 use std::sync::Weak;
 use std::task::Wake;

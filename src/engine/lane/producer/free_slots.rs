@@ -3,6 +3,9 @@
 //! The producer *looks* when its [ring](crate::engine::lane::growth) seems full, and at the end of a piece. If its
 //! messages are broadcasts with destructors, it also looks every few messages, and before each message to a group
 //! without members.
+//!
+//! Each read of the head takes a cache line from the receiver. So a sender that finds its lane nearly full spins for a
+//! moment: if it looked again at once, it would keep the lane full.
 
 use std::mem::needs_drop;
 

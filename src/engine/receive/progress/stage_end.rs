@@ -13,6 +13,8 @@ use crate::engine::lane::Notice;
 /// Drop the receiver then: while it lives, its senders can still send to it, and block when its lanes are full.
 /// [`Engine::close`](crate::Engine::close) waits for it in vain, and reports what it has not received.
 ///
+/// In a chain of stages, the notice names the stage directly in front, which need not be the one that failed first.
+///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// use mainspring::error::RecvError;

@@ -10,6 +10,10 @@
 //! (`dispatcher/fast_path.rs`). So a single message needs no pass, and neither does an empty look.
 //!
 //! Now and then the receiver sweeps for all other receivers, and runs a full pass for its lanes that do not ring.
+//!
+//! A look needs a pass if it meets a held shard, a mark, a change of the topology, the end of a lane, the first message
+//! of a sender, or reserved numbers that its step cannot hand out. Only the default drive has steps, and only without
+//! timestamps.
 
 use super::RunReader;
 use crate::engine::driver::Pace;

@@ -79,6 +79,11 @@ use work_queue::{WorkQueue, to_outcome};
 /// its next message, or has dropped its handle. Give each worker a clone of its own. Only threads that use `recv`,
 /// `recv_timeout` or `messages` are told apart when they share one handle. Each of these finishes only its own job.
 /// Among tasks on one handle, the next call of one counts as the end of another one's job.
+///
+/// # Cancel safety
+///
+/// A dropped `next` of the `Stream` has taken no message. The handle keeps its place among the calls, for its next call
+/// of any form.
 pub struct SharedReceiver<T: Send + 'static> {
     queue: Arc<WorkQueue<T>>,
     /// Drops the receiver with the last handle. Wakers can keep the queue itself for longer.

@@ -101,6 +101,8 @@ impl Arena {
     /// If the arena's own memory has no room, the call allocates more. That is freed when its frames are dropped, and
     /// the arena has moved on. [`try_claim`](Self::try_claim) never allocates.
     ///
+    /// Such an allocation has the length of the claim, and 256 KiB more.
+    ///
     /// # Panics
     ///
     /// If `len` is above [`Frame::LEN_MAX`].
@@ -113,6 +115,9 @@ impl Arena {
     }
 
     /// Claims `len` bytes of the memory that the arena has. Never allocates, so the capacity is a fixed budget.
+    ///
+    /// A broadcaster keeps frames for some sends after all members have read them. So
+    /// [`reclaim`](crate::Broadcaster::reclaim) can help if the arena is full.
     ///
     /// # Errors
     ///

@@ -49,6 +49,10 @@ const START_BITS: u32 = 20;
 /// keeps the whole allocation that it lies in, usually the arena's capacity. To store a few frames for long, copy their
 /// bytes.
 ///
+/// The members of a group each clone a frame, which writes to a count that they share.
+/// [`recv_ref`](crate::Receiver::recv_ref) lends the frame instead. With the feature `net`, `Bytes::from(frame)` makes
+/// a message for a topic without a copy.
+///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let engine = mainspring::Engine::new();

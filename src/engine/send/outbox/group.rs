@@ -75,6 +75,8 @@ impl Outbox {
     /// The selection depends on the key's [`Hash`], and on how many receivers had joined the group before each member,
     /// or on the member's [id](Group::subscribe_as). So it is the same in each run of a program.
     ///
+    /// The selection takes time for each member.
+    ///
     /// ```
     /// let engine = mainspring::Engine::new();
     /// let group = engine.group();

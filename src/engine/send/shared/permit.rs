@@ -61,6 +61,8 @@ impl<T: Send + 'static> SharedSender<T> {
     ///
     /// This is the way to send from a branch of `select!`: if another branch is taken, nothing was sent or lost.
     ///
+    /// If the future is forgotten (`std::mem::forget`), the slot that it was waiting for stays reserved.
+    ///
     /// ```
     /// # smol::block_on(async {
     /// let (tx, mut rx) = mainspring::Engine::new().channel();
