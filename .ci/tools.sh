@@ -57,16 +57,29 @@ find_cargo_deny() {
     conda_tool "$folder" cargo-deny cargo-deny=0.19 && PATH=$folder/bin:$PATH
 }
 
+# Tries to install packages. The caller checks the result.
+apt_install() {
+    local options=(-qq -o Acquire::Retries=3 -o DPkg::Lock::Timeout=300)
+    apt-get "${options[@]}" update || true # the lists that are there may do
+    DEBIAN_FRONTEND=noninteractive apt-get "${options[@]}" install -y "$@" || true
+}
+
+# apt_libraries "LIBRARY..." PACKAGE...: succeeds if pkg-config finds all these libraries. With CI=true, apt-get
+# installs the packages if one is missing.
+apt_libraries() {
+    pkg-config --exists "$1" 2>/dev/null && return
+    may_install && apt_install "${@:2}" && pkg-config --exists "$1"
+}
+
 # apt_tools "PROGRAM..." PACKAGE...: succeeds if all these programs are there. With CI=true, apt-get installs the
 # packages for missing ones.
 apt_tools() {
-    local options=(-qq -o Acquire::Retries=3 -o DPkg::Lock::Timeout=300) programs=$1
+    local programs=$1
     shift
     # shellcheck disable=SC2086 # several names
     type $programs >/dev/null 2>&1 && return
     may_install || return 1
-    apt-get "${options[@]}" update || true # the lists that are there may do
-    DEBIAN_FRONTEND=noninteractive apt-get "${options[@]}" install -y "$@" || true
+    apt_install "$@"
     # shellcheck disable=SC2086
     type $programs >/dev/null && return
     echo "error: CI=true needs $programs, and apt-get cannot install $*" >&2

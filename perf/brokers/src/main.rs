@@ -30,6 +30,6 @@ fn version(peer: &str) -> Option<String> {
     match peer {
         #[cfg(feature = "nats")]
         "NATS" => nats_server::version(),
-        _ => gauge::locked_version(include_str!("../Cargo.lock"), peer).map(Into::into),
+        _ => gauge::locked_version(include_str!("../../Cargo.lock"), peer).map(Into::into),
     }
 }

@@ -23,8 +23,11 @@ type Message = [u8; 64];
 /// Carries so many messages, and returns the sum of their words.
 type Run = fn(usize) -> u64;
 
-/// The measure, and for each contender its name, its run, and the messages of a round.
-const CASES: [(&str, &[(&str, Run, usize)]); 2] = [
+/// A name, its run, and the messages of a round.
+type Contender = (&'static str, Run, usize);
+
+/// Each measure, and its contenders.
+const CASES: [(&str, &[Contender]); 2] = [
     (
         "ns a message, in batches of 64",
         &[("mainspring", shell::batches, 1 << 23), ("Rust", rust_batches, 1 << 23)],

@@ -54,7 +54,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     let mut tally = Tally::new("objects", METHOD.into())?;
     for (peer, _) in &LIBRARIES[1..] {
-        tally.version(peer, gauge::locked_version(include_str!("../Cargo.lock"), peer));
+        tally.version(peer, gauge::locked_version(include_str!("../../Cargo.lock"), peer));
     }
     let mut probe = Probe::default();
     while let Some(round) = tally.next_round(rounds) {

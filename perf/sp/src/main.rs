@@ -75,7 +75,8 @@ fn compare(rounds: usize, millis: &str) -> Result<()> {
     {
         tally.version(peer, gauge::package_version(package));
     }
-    tally.version("scaproust", gauge::locked_version(include_str!("../Cargo.lock"), "scaproust"));
+    tally
+        .version("scaproust", gauge::locked_version(include_str!("../../Cargo.lock"), "scaproust"));
 
     let mut probe = Probe::default();
     while let Some(round) = tally.next_round(rounds) {
