@@ -39,9 +39,9 @@ Examples:
   cargo perf journal --busy 2                   the journal beside two threads that compute
   cargo perf membership                         clusters of foca and of mainspring, simulated
 
-perf/figures measures what docs/performance.md shows. For engine, ordered, node, feed, sp, objects,
-c, journal, busy, cores, supervise, membership and route, PERF_STORE=DIR stores the figures, and
-PERF_SECONDS=N begins no round after N seconds.
+perf/figures measures what perf/FIGURES.md shows. For engine, ordered, node, feed, sp, objects,
+c, journal, busy, cores, chat-server, supervise, membership and route, PERF_STORE=DIR stores the
+figures, and PERF_SECONDS=N begins no round after N seconds.
 
 Exit status: 0 if all runs succeeded, 1 if a run failed (lost messages, a wrong sum, a hang) or was
 interrupted, 2 if the command line is wrong.";

@@ -72,6 +72,7 @@ const ORDERED: Cases = &[
     (case("two-senders"), "two senders take turns", &[Crossbeam]),
     (case("progress"), "the receiver publishes its progress; the peer stores it in an atomic", &[Crossbeam]),
     (case("events"), "`try_recv_event`; the peer has no clock", &[Crossbeam]),
+    (case("hello"), "the README's program as a stream; the peer has no order", &[Select]),
     (case("merge-2"), "a merge of two channels", &[Select]),
     (case("merge-32"), "a merge of 32 channels", &[Select]),
     (case("merge-tasks"), "a request to an actor that reads two channels, and its answer", &[TokioMpsc]),

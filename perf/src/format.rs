@@ -1,6 +1,6 @@
 //! Names and numbers, as the tables and the report write them.
 
-use gauge::{Figure, Verdict, digits};
+use gauge::{Figure, digits};
 
 use crate::scenario::{ALONE, MESSAGE};
 
@@ -26,14 +26,6 @@ pub(crate) fn signed(figure: &Figure) -> String {
 /// Formats the 95 % interval of a ratio.
 pub(crate) fn interval(figure: &Figure) -> String {
     figure.ratio.map_or_else(String::new, |it| range(it.low, it.high))
-}
-
-/// Formats the 95 % interval of the factor that [`gauge::in_words`] shows.
-pub(crate) fn factor_interval(figure: &Figure) -> String {
-    match (figure.verdict(), figure.ratio) {
-        (Some(Verdict::Behind(_)), Some(ratio)) => range(ratio.high.recip(), ratio.low.recip()),
-        _ => interval(figure),
-    }
 }
 
 pub(crate) fn range(low: f64, high: f64) -> String {

@@ -21,7 +21,7 @@
 //! 3. [`results`] and [`trial`]: the figures of a trial, and its rounds. [`versions`]: of the peers.
 //! 4. [`suite`], [`progress`] and [`failure`]: all trials.
 //! 5. [`targets`]: the wanted speeds. [`ablation`] and [`count`] explain them, with a [`child`].
-//! 6. [`mod@format`], [`tables`], [`pictures`] and [`report`]: the output. [`cli`]: the options.
+//! 6. [`mod@format`], [`tables`] and [`report`]: the output. [`cli`]: the options.
 //! 7. The parts of the manual: [`engine`], [`latency`], [`hot`], [`mod@node`], [`feed`],
 //!    [`idle_nodes`], [`supervise`], [`route`], and [`membership`], whose clusters are simulated.
 //! 8. Two limits: many [`cores`], and `busy` ones. The latter needs the `affinity` of Linux.
@@ -50,7 +50,6 @@ mod load;
 mod membership;
 mod message;
 mod node;
-mod pictures;
 mod progress;
 mod report;
 mod results;
@@ -161,7 +160,7 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
     Ok(())
 }
 
-/// Builds and runs a crate of `perf` that is not in the workspace, because its peers need packages of the system.
+/// Builds and runs another package of this workspace. Its peers are heavy to build, or need `packages` of the system.
 fn run_apart(folder: &str, args: &[u64], packages: &str) -> Result<()> {
     let status = std::process::Command::new(env!("CARGO"))
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))

@@ -1,20 +1,22 @@
-//! The report. All of it comes from a [`Document`], so it can be written again later.
+//! The report. All of it comes from a [`Document`], so it can be written again later. The crate `gauge` makes its
+//! tables of ratios and its pictures, as it makes those of the manual.
 //!
 //! ```text
 //!  DIR/results.json     every run
 //!      results.csv      the medians and quartiles
-//!      pictures/*.svg   the same as bars
+//!      pictures/*.svg   the ratios of each scenario, with their intervals
 //!      RESULTS.md       the tables
 //! ```
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use gauge::{Figure, Placement, Quartiles, digits, in_words, markdown as table};
+use gauge::{Placement, Quartiles, comparison_table};
 
 use crate::message::Payload;
 use crate::results::{Comparison, Document, Row};
-use crate::{ablation, format, pictures, tables, targets};
+use crate::{ablation, format, tables, targets};
 
 const JSON: &str = "results.json";
 const CSV: &str = "results.csv";
@@ -62,7 +64,7 @@ impl Folder {
         self.save(document)?;
         fs::write(self.0.join(CSV), csv(document))?;
         fs::write(self.0.join(MARKDOWN), markdown(document))?;
-        pictures::write(document, &self.0.join(PICTURES))?;
+        write_pictures(document, &self.0.join(PICTURES))?;
         Ok(self.0.join(MARKDOWN))
     }
 }
@@ -103,13 +105,14 @@ fn markdown(document: &Document) -> String {
     let section = |legend, table: Option<String>| {
         table.map_or_else(|| "Not measured.".into(), |table| format!("{legend}\n\n{table}"))
     };
+    let summarised = rows(document).filter(|(_, row)| !DETAILS.contains(&row.per.as_str()));
     format!(
         include_str!("report.md"),
         facts = facts(document).join("\n- "),
         targets = section(targets::LEGEND, targets::table(document)),
         ablation = section(ablation::LEGEND, ablation::table(document)),
-        ratios = ratios(document),
-        rates = rates(document),
+        ratios = comparison_table(&Vec::from_iter(summarised.filter_map(beside_peer))),
+        rates = comparison_table(&Vec::from_iter(rows(document).filter_map(beside_alone))),
     )
 }
 
@@ -140,27 +143,44 @@ fn label(trial: &Comparison, row: &Row) -> String {
     if trial.bytes == Payload::Word.bytes() { label } else { format!("{label}, {} B", trial.bytes) }
 }
 
-/// The placement, the ratio and its interval.
-fn cells(figure: &Figure) -> [String; 3] {
-    [figure.placement.name().into(), in_words(figure), format::factor_interval(figure)]
+/// Compares mainspring with the peer of a row. `None` for a row of mainspring.
+fn beside_peer((trial, row): (&Comparison, &Row)) -> Option<gauge::Comparison> {
+    (!row.peer_over_ours.is_empty()).then(|| gauge::Comparison {
+        what: label(trial, row),
+        peer: Some(row.contender.clone()),
+        figures: row.peer_over_ours.clone(),
+    })
 }
 
-fn ratios(document: &Document) -> String {
-    let rows = document.trials.iter().flat_map(|trial| {
-        trial.pairings().filter(|it| !DETAILS.contains(&it.peer.per.as_str())).map(|it| {
-            let [cores, ratio, interval] = cells(&it.figure);
-            let [ours, theirs] = [it.figure.ours, it.figure.theirs].map(|ns| digits(ns.median));
-            [label(trial, it.peer), it.peer.contender.clone(), ratio, cores, interval, ours, theirs]
-        })
-    });
-    table(["scenario", "peer", "ratio", "cores", "95 % interval", "ours, ns", "peer, ns"], rows)
+/// Compares a row of mainspring that has a disturbance with the row that has none. `None` for any other row.
+fn beside_alone((trial, row): (&Comparison, &Row)) -> Option<gauge::Comparison> {
+    (row.peer_over_ours.is_empty() && !row.rate_to_alone.is_empty()).then(|| gauge::Comparison {
+        what: label(trial, row),
+        peer: Some(format!("{}, alone", row.contender)),
+        figures: row.rate_to_alone.clone(),
+    })
 }
 
-fn rates(document: &Document) -> String {
-    let ours = rows(document).filter(|(_, row)| row.peer_over_ours.is_empty());
-    let rows = ours.flat_map(|(trial, row)| {
-        let cells = row.rate_to_alone.iter().map(cells);
-        cells.map(|[cores, rate, interval]| [label(trial, row), rate, cores, interval])
-    });
-    table(["scenario", "rate to alone", "cores", "95 % interval"], rows)
+/// Replaces the pictures in the folder: one for each scenario that has a ratio.
+fn write_pictures(document: &Document, folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "svg") {
+            fs::remove_file(path)?;
+        }
+    }
+
+    let mut scenarios: BTreeMap<String, Vec<gauge::Comparison>> = BTreeMap::new();
+    for row @ (trial, _) in rows(document) {
+        let Some(comparison) = beside_peer(row).or_else(|| beside_alone(row)) else { continue };
+        // The name comes from a file, and must not lead out of the folder.
+        let name = trial.scenario.replace(|c: char| !c.is_alphanumeric(), "-");
+        scenarios.entry(name).or_default().push(comparison);
+    }
+    for (name, comparisons) in scenarios {
+        let picture = gauge::picture(&name, &comparisons, "Medians with 95 % intervals. ~: void.");
+        fs::write(folder.join(format!("{name}.svg")), picture)?;
+    }
+    Ok(())
 }

@@ -52,7 +52,7 @@ fn rows(scenario: &str) -> usize {
         "funnels" | "funnels-shared" | "smol-funnels-shared" => 4 * 4,
         "mesh" | "mesh-shared" | "smol-mesh" => 2 * 4,
         "two-senders" | "progress" | "events" | "merge-2" | "merge-32" | "merge-tasks" => 2,
-        "polled-broadcast" | "chat" | "group-visit" | "polled-stages" | "workers" => 2,
+        "hello" | "polled-broadcast" | "chat" | "group-visit" | "polled-stages" | "workers" => 2,
         "stage-trip" | "beside-clock" => 2 * 2,
         other => panic!("{other} is new"),
     }
@@ -70,7 +70,7 @@ fn each_scenario_has_its_rows() {
     let scenarios = list.lines().take_while(|line| !line.is_empty());
     let scenarios = scenarios.filter(|line| !line.starts_with(' '));
     let names: Vec<_> = scenarios.filter_map(|line| line.split_whitespace().next()).collect();
-    assert_eq!(names.len(), 65 + 2 * usize::from(cfg!(target_os = "linux")), "{list}");
+    assert_eq!(names.len(), 66 + 2 * usize::from(cfg!(target_os = "linux")), "{list}");
     for name in names {
         let start = format!("| {name} ");
         let found = tables.lines().filter(|line| line.starts_with(&start)).count();
@@ -237,12 +237,13 @@ fn the_record_of_the_engine_has_every_highlight_and_says_that_it_is_quick() {
     assert_eq!(record[0]["is_quick"], true);
     assert_has_each(&record, gauge::HIGHLIGHTS);
     assert_has_each(&record, gauge::HANDLES);
+    assert_has_each(&record, in_readme("engine"));
 }
 
 #[test]
 fn the_record_of_single_messages_has_its_highlights_and_the_stream_without_a_waiter() {
     let record = stored(&["ordered", "--quick"]);
-    assert_has_each(&record, gauge::SINGLES);
+    assert_has_each(&record, in_readme("ordered"));
     assert_eq!(record.iter().filter(|it| it["peer"] == "mainspring, alone").count(), 1);
 }
 
@@ -252,6 +253,7 @@ fn each_row_of_a_busy_channel_has_both_peers() {
     let record = stored(&["busy", "channel", "--quick"]);
     let peers = Vec::from_iter(record.iter().filter_map(|it| it["peer"].as_str()));
     assert_eq!(peers, ["std-mpsc", "crossbeam-channel"].repeat(9));
+    assert_has_each(&record, in_readme("busy"));
 }
 
 /// The program fails if a wait misses an event, or does not end.
@@ -279,7 +281,14 @@ fn one_engine_is_compared_for_each_burst_and_each_number_of_threads() {
     assert_eq!(peers, ["an engine for each thread", "a bare `fetch_add`"].repeat(3 * 2));
 }
 
-fn assert_has_each(record: &[serde_json::Value], highlights: &[gauge::Highlight]) {
+fn in_readme(part: &str) -> impl Iterator<Item = &'static gauge::Highlight> {
+    gauge::HEADLINE.iter().filter(move |(of, _)| *of == part).map(|(_, highlight)| highlight)
+}
+
+fn assert_has_each(
+    record: &[serde_json::Value],
+    highlights: impl IntoIterator<Item = &'static gauge::Highlight>,
+) {
     for highlight in highlights {
         let is_it = |it: &&serde_json::Value| {
             let name = it["what"].as_str().and_then(|what| what.split(':').next());

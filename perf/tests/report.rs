@@ -58,15 +58,33 @@ fn word<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().expect(name)
 }
 
+/// The ratio of a row in its first placement. A row without a label has that of the row above it.
+fn first_ratio<'a>(markdown: &'a str, label: &str, peer: &str) -> Option<&'a str> {
+    let mut current = "";
+    for line in markdown.lines().filter_map(|line| line.strip_prefix("| ")) {
+        let cells: Vec<_> = line.split('|').map(str::trim).collect();
+        if !cells[0].is_empty() {
+            current = cells[0];
+        }
+        if current == label && cells[1] == peer {
+            return cells.into_iter().find(|cell| cell.starts_with('~'));
+        }
+    }
+    None
+}
+
 #[test]
-fn each_row_is_in_the_data_and_in_a_picture() {
+fn each_row_is_in_the_data_and_each_ratio_in_a_picture() {
     let (results, dir) = (measured(), tempfile::tempdir().expect("a folder"));
     let out = report(&results, &dir);
     let rows: usize = all(&results, "trials").iter().map(|trial| all(trial, "results").len()).sum();
     assert_eq!(read(out.join("results.csv")).lines().count(), 1 + rows);
     let pictures = fs::read_dir(out.join("pictures")).expect("pictures");
     let drawn: String = pictures.map(|file| read(file.expect("a picture").path())).collect();
-    assert_eq!(drawn.matches("<path ").count(), rows);
+    let compared = all(&results, "trials").iter().flat_map(|trial| all(trial, "results"));
+    let compared =
+        compared.filter(|row| row["contender"] != "mainspring" || row["setting"] != "alone");
+    assert_eq!(drawn.matches(">beside ").count(), compared.count());
 }
 
 #[test]
@@ -74,7 +92,6 @@ fn the_ratios_in_the_markdown_are_those_of_the_results() {
     let (results, dir) = (measured(), tempfile::tempdir().expect("a folder"));
     let markdown = read(report(&results, &dir).join("RESULTS.md"));
     let (_, markdown) = markdown.split_once("## Ratios").expect("the ratios");
-    let markdown = markdown.split(' ').filter(|it| !it.is_empty()).collect::<Vec<_>>().join(" ");
     let mut found = 0;
     for trial in all(&results, "trials") {
         let sent = if trial["batch"] == 1 { "single" } else { "in 32s" };
@@ -82,16 +99,16 @@ fn the_ratios_in_the_markdown_are_those_of_the_results() {
             let Some(ratio) = row["peer_over_ours"][0]["ratio"][1].as_f64() else {
                 continue;
             };
-            let mut label = format!("| {}, {sent}", word(trial, "scenario"));
+            let mut label = format!("{}, {sent}", word(trial, "scenario"));
             if row["setting"] != "alone" {
                 label += &format!(", {}", word(row, "setting"));
             }
             if let Some((_, percentile)) = word(row, "per").split_once(' ') {
                 label += &format!(", {percentile}");
             }
-            let start = format!("{label} | {} | ", word(row, "contender"));
-            let line = markdown.lines().find_map(|line| line.strip_prefix(&start));
-            let line = line.unwrap_or_else(|| panic!("no line {start} in\n{markdown}"));
+            let peer = word(row, "contender");
+            let line = first_ratio(markdown, &label, peer);
+            let line = line.unwrap_or_else(|| panic!("no {label} beside {peer} in\n{markdown}"));
             let is_near = |factor: &str, wanted: f64| {
                 (factor.parse::<f64>().expect("a factor") / wanted - 1.0).abs() <= 0.03
             };

@@ -13,7 +13,8 @@ use super::{File, check, files, is_comment, root};
 fn names_in_docs() -> Vec<String> {
     let entries = fs::read_dir(root().join("docs")).unwrap();
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let mut names: Vec<String> = names.filter(|name| name.ends_with(".md")).collect();
+    let mut names: Vec<String> =
+        names.filter(|name| name.ends_with(".md") && name != "README.md").collect();
     names.sort();
     assert!(names.len() >= 20, "found {} pages only", names.len());
     names
@@ -21,9 +22,16 @@ fn names_in_docs() -> Vec<String> {
 
 pub(super) fn pages() -> Vec<File> {
     let in_docs = names_in_docs().into_iter().map(|name| format!("docs/{name}"));
-    let readmes =
-        ["README.md", "docs/examples/README.md", "loom-tests/README.md", "tests/README.md"]
-            .map(String::from);
+    let readmes = [
+        "README.md",
+        "docs/README.md",
+        "docs/examples/README.md",
+        "loom-tests/README.md",
+        "tests/README.md",
+        "perf/README.md",
+        "perf/FIGURES.md",
+    ]
+    .map(String::from);
     in_docs.chain(readmes).map(|path| File::read(&path)).collect()
 }
 
@@ -156,11 +164,11 @@ fn each_kind_of_fault_in_a_page_is_found() {
 }
 
 #[test]
-fn the_readme_lists_each_page_and_rustdoc_includes_it() {
-    let listed = Rendered::of(&File::read("README.md").text).targets;
+fn the_index_lists_each_page_and_rustdoc_includes_it() {
+    let listed = Rendered::of(&File::read("docs/README.md").text).targets;
     let files = files();
     for name in names_in_docs() {
-        assert!(listed.contains(&format!("docs/{name}")), "README.md does not list {name}");
+        assert!(listed.contains(&name), "docs/README.md does not list {name}");
 
         let inclusion = format!("/docs/rustdoc/{name}\"))]");
         let includes = |file: &File| file.is_library() && file.text.contains(&inclusion);

@@ -1,4 +1,4 @@
-//! The few figures that other pages repeat: the README in a table and a plot, and the page on channels in a table.
+//! The figures of the engine that the manual repeats for near and far cores: in a plot, and on the page on channels.
 
 use crate::record::{Comparison, Record};
 use crate::table::{self, ABSENT};
@@ -15,11 +15,19 @@ pub struct Highlight {
     pub(crate) about: &'static str,
 }
 
-const fn row(name: &'static str, peer: &'static str, about: &'static str) -> Highlight {
+impl Highlight {
+    pub(crate) fn find_in<'a>(&self, record: &'a Record) -> Option<&'a Comparison> {
+        record.comparisons.iter().find(|it| {
+            it.what.split(':').next() == Some(self.name) && it.peer.as_deref() == Some(self.peer)
+        })
+    }
+}
+
+pub(crate) const fn row(name: &'static str, peer: &'static str, about: &'static str) -> Highlight {
     Highlight { name, peer, about }
 }
 
-/// The engine's figures in the README. The choice is fixed, with the losses: it does not depend on the results.
+/// The engine's figures in the plot. The choice is fixed, with the losses: it does not depend on the results.
 #[rustfmt::skip]
 pub const HIGHLIGHTS: &[Highlight] = &[
     row("`one-to-one`",               "crossbeam-channel", "stream: one to one"),
@@ -36,22 +44,6 @@ pub const HIGHLIGHTS: &[Highlight] = &[
     row("`mesh`, 1 token",            "tokio-mpsc",        "tasks: a mesh of actors"),
 ];
 
-/// The figures of the part `ordered` in the README's table.
-#[rustfmt::skip]
-pub const SINGLES: &[Highlight] = &[
-    row("`merge-2`",          "crossbeam-select",  "single messages: a merge of two"),
-    row("`polled-stages`",    "crossbeam-channel", "single messages: three stages"),
-    row("`polled-broadcast`", "tokio",             "single messages: a broadcast to three"),
-];
-
-/// The README's table also has these. They would dwarf the other bars of the plot.
-#[rustfmt::skip]
-pub(crate) const EXTREMES: &[Highlight] = &[
-    row("20 to 275 bytes, ns", "crossbeam-channel", "bytes: frames of 20 to 275"),
-    row("20 to 275 bytes, ns", "nexus-logbuf",      "bytes: frames of 20 to 275"),
-    row("`churn`, churning",   "crossbeam-channel", "a new `Sender` for each message"),
-];
-
 /// Each use with both kinds of sending handle, beside the same peer.
 #[rustfmt::skip]
 pub const HANDLES: &[Highlight] = &[
@@ -65,27 +57,18 @@ pub const HANDLES: &[Highlight] = &[
     row("`churn`, sharing",           "crossbeam-channel", "a clone for each message: `SharedSender`"),
 ];
 
-/// The highlights that have a figure in one of the records.
+/// The highlights that have a figure in the record.
 pub(crate) fn found<'a>(
-    highlights: impl IntoIterator<Item = &'a Highlight>,
-    records: &[&'a Record],
+    highlights: &'a [Highlight],
+    record: &'a Record,
 ) -> Vec<(&'a Highlight, &'a Comparison)> {
-    let find = |highlight: &'a Highlight| {
-        let comparison = records.iter().flat_map(|record| &record.comparisons).find(|it| {
-            it.what.split(':').next() == Some(highlight.name)
-                && it.peer.as_deref() == Some(highlight.peer)
-        })?;
-        (!comparison.figures.is_empty()).then_some((highlight, comparison))
-    };
-    highlights.into_iter().filter_map(find).collect()
+    let found = highlights.iter().filter_map(|it| Some((it, it.find_in(record)?)));
+    found.filter(|(_, comparison)| !comparison.figures.is_empty()).collect()
 }
 
-/// A table of highlights, and its method. The first record is the engine's.
-pub(crate) fn block<'a>(
-    highlights: impl IntoIterator<Item = &'a Highlight>,
-    records: &[&'a Record],
-) -> String {
-    let (found, engine) = (found(highlights, records), records[0]);
+/// A table of highlights, and its method.
+pub(crate) fn block(highlights: &[Highlight], engine: &Record) -> String {
+    let found = found(highlights, engine);
     let placements = table::placements(found.iter().map(|(_, comparison)| *comparison));
     let mut header = vec!["use".to_owned(), "beside".to_owned()];
     header.extend(placements.iter().map(|placement| table::title("mainspring", placement)));

@@ -2,16 +2,18 @@
 //!
 //! ```text
 //!  runs, with the time of a cache line before and after each
-//!    └─▶ Tally ─▶ Record ─▶ perf/measured/PART.jsonl ─▶ blocks of README.md and docs/performance.md
+//!    └─▶ Tally ─▶ Record ─▶ perf/measured/PART.jsonl ─▶ blocks of perf/FIGURES.md, README.md and docs/*.md
 //!                    └─▶ a table on stdout                └─▶ docs/*.svg
 //! ```
+//!
+//! The report of `cargo perf all` gets its [`comparison_table`] and each [`picture`] from the same code.
 //!
 //! Reading order:
 //!
 //! 1. `stats`: medians and their intervals. `machine`: its facts, and the time of a cache line.
 //! 2. `placement`: near and far cores. `figure`: the rounds of one placement, their verdict, and when they are void.
 //! 3. `record`: the stored figures of one part of the manual. `tally`: collects them.
-//! 4. `text`, `table`, `headline`, `plot` and `latency`: the output. `manual`: where it stands.
+//! 4. `text`, `table`, `headline`, `summary`, `plot` and `latency`: the output. `manual`: where it stands.
 //! 5. `computing`: threads that keep the cores busy during a run.
 
 mod computing;
@@ -24,18 +26,22 @@ mod placement;
 mod plot;
 mod record;
 mod stats;
+mod summary;
 mod table;
 mod tally;
 mod text;
 
 pub use computing::beside_computing;
 pub use figure::{Better, Figure, ROUNDS_MIN, Sample, Verdict};
-pub use headline::{HANDLES, HIGHLIGHTS, Highlight, SINGLES};
+pub use headline::{HANDLES, HIGHLIGHTS, Highlight};
 pub use latency::{RATES, latency_measure};
-pub use machine::{Facts, Probe, facts, load, locked_version, package_version};
+pub use machine::{Facts, Probe, dependency_version, facts, load, locked_version, package_version};
 pub use manual::{Page, stale_pages};
 pub use placement::{Placement, Placements};
+pub use plot::picture;
 pub use record::{Comparison, Head, Record};
 pub use stats::{Interval, Quartiles, median};
+pub use summary::{HEADLINE, Summary};
+pub use table::comparison_table;
 pub use tally::{Measure, Tally, in_turn};
-pub use text::{digits, escape, in_words, markdown};
+pub use text::{digits, in_words, markdown};

@@ -183,9 +183,26 @@ pub fn package_version(package: &str) -> Option<String> {
 
 /// The version of a crate in the text of a `Cargo.lock`.
 pub fn locked_version<'lock>(lock: &'lock str, package: &str) -> Option<&'lock str> {
+    locked_entry(lock, package)?.strip_prefix("version = \"")?.split('"').next()
+}
+
+/// The version of a crate on which the package `user` depends, also if the `Cargo.lock` has several versions of it.
+pub fn dependency_version<'lock>(
+    lock: &'lock str,
+    user: &str,
+    package: &str,
+) -> Option<&'lock str> {
+    // The list of dependencies names a version only where there are several.
+    match locked_entry(lock, user)?.split_once(&format!("\n \"{package} ")) {
+        Some((_, version)) => version.split(['"', ' ']).next(),
+        None => locked_version(lock, package),
+    }
+}
+
+/// The lines of a package below its name.
+fn locked_entry<'lock>(lock: &'lock str, package: &str) -> Option<&'lock str> {
     let name = format!("name = \"{package}\"\n");
-    let rest = lock.split("[[package]]\n").find_map(|entry| entry.strip_prefix(&name))?;
-    rest.strip_prefix("version = \"")?.split('"').next()
+    lock.split("[[package]]\n").find_map(|entry| entry.strip_prefix(&name))
 }
 
 #[cfg(test)]
@@ -199,6 +216,17 @@ mod tests {
         let ((), second) = probe.around(|| ());
         assert!(first[0] > 0.0 && second[1] > 0.0);
         assert_eq!(first[1], second[0]);
+    }
+
+    #[test]
+    fn of_two_versions_the_one_that_the_user_needs_is_found() {
+        let entry =
+            |name, version| format!("[[package]]\nname = \"{name}\"\nversion = \"{version}\"\n");
+        let entries =
+            [entry("a", "1.0.0"), entry("a", "2.0.0"), entry("b", "3.0.0"), entry("user", "0.0.0")];
+        let lock = entries.concat() + "dependencies = [\n \"a 2.0.0\",\n \"b\",\n]\n";
+        assert_eq!(dependency_version(&lock, "user", "a"), Some("2.0.0"));
+        assert_eq!(dependency_version(&lock, "user", "b"), Some("3.0.0"));
     }
 
     #[test]

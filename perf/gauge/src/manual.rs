@@ -5,24 +5,26 @@
 use std::path::Path;
 use std::{fs, io};
 
-use crate::headline::{EXTREMES, HANDLES, HIGHLIGHTS, SINGLES};
+use crate::headline::HANDLES;
 use crate::record::{Record, at};
-use crate::{headline, latency, plot, table};
+use crate::{headline, latency, plot, summary, table};
 
 const RECORDS: &str = "perf/measured";
+const FIGURES: &str = "perf/FIGURES.md";
 const README: &str = "README.md";
 const PERFORMANCE: &str = "docs/performance.md";
 const CHANNELS: &str = "docs/channels.md";
 const PLOT: &str = "docs/speed.svg";
 const LATENCY_PLOT: &str = "docs/latency.svg";
 
-/// Each of these parts has a record, and a table in [`PERFORMANCE`]. The part `latency` has a form of its own.
-const PARTS: [&str; 21] = [
+/// Each of these parts has a record, and a table in [`FIGURES`]. The part `latency` has a form of its own.
+const PARTS: [&str; 22] = [
     "engine",
     "ordered",
     "busy",
     "busy-calls",
     "cores",
+    "chat-server",
     "ablation",
     "bytes",
     "journal",
@@ -60,33 +62,38 @@ pub fn stale_pages(root: &Path) -> io::Result<Vec<Page>> {
     let record = |part| Record::published(&root.join(RECORDS), part);
     let unmeasured = |part| format!("`perf/figures {part}` measures these figures.\n");
 
-    let mut performance = Page { path: PERFORMANCE, text: read(PERFORMANCE)? };
+    let mut figures = Page { path: FIGURES, text: read(FIGURES)? };
     for part in PARTS {
         let block = record(part)?.as_ref().map_or_else(|| unmeasured(part), table::for_page);
-        performance.fill(part, &block)?;
+        figures.fill(part, &block)?;
     }
 
     let latencies = Record::read(&root.join(RECORDS), "latency")?;
     let block = latencies.as_ref().map_or_else(|| unmeasured("latency"), latency::block);
-    performance.fill("latency", &block)?;
+    figures.fill("latency", &block)?;
     let latency_plot = Page { path: LATENCY_PLOT, text: latency::svg(latencies.as_ref()) };
 
-    let engine = record("engine")?;
-    let fitted = |other: Record| Some(other.fitted_to(&engine.as_ref()?.head));
-    let others = [record("ordered")?, record("bytes")?].map(|other| other.and_then(fitted));
-    let records: Vec<_> = engine.iter().chain(others.iter().flatten()).collect();
-    let highlights = |lists: &[&'static [_]]| match engine {
-        Some(_) => headline::block(lists.iter().copied().flatten(), &records),
-        None => unmeasured("engine"),
-    };
+    let mut records = Vec::new();
+    for part in PARTS {
+        records.extend(Record::read(&root.join(RECORDS), part)?);
+    }
     let mut readme = Page { path: README, text: read(README)? };
-    readme.fill("headline", &highlights(&[HIGHLIGHTS, SINGLES, EXTREMES]))?;
+    readme.fill("headline", &summary::block(summary::HEADLINE, &records))?;
+    let mut performance = Page { path: PERFORMANCE, text: read(PERFORMANCE)? };
+    performance.fill("journal", &summary::block(summary::JOURNAL, &records))?;
+    performance.fill("nodes", &summary::block(summary::NODES, &records))?;
+
+    let engine = record("engine")?;
+    let handles = engine.as_ref().map(|engine| headline::block(HANDLES, engine));
     let mut channels = Page { path: CHANNELS, text: read(CHANNELS)? };
-    channels.fill("handles", &highlights(&[HANDLES]))?;
+    channels.fill("handles", &handles.unwrap_or_else(|| unmeasured("engine")))?;
     let plot = Page { path: PLOT, text: plot::svg(engine.as_ref()) };
 
     let is_stale = |page: &Page| !read(page.path).is_ok_and(|text| text == page.text);
-    Ok([performance, readme, channels, plot, latency_plot].into_iter().filter(is_stale).collect())
+    Ok([figures, performance, readme, channels, plot, latency_plot]
+        .into_iter()
+        .filter(is_stale)
+        .collect())
 }
 
 impl Page {

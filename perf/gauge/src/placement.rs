@@ -85,15 +85,6 @@ impl Placements {
         found.map_or(Placement::Unsteady, |(placement, _)| *placement)
     }
 
-    /// The name that this measurement has for a placement of another one. `None` if it has not seen that distance.
-    pub(crate) fn translate(&self, other: &Self, placement: Placement) -> Option<Placement> {
-        if placement.is_everywhere() {
-            return Some(placement);
-        }
-        let (_, typical) = other.0.iter().find(|(it, _)| *it == placement)?;
-        Some(self.of(&[*typical])).filter(|&own| own != Placement::Unsteady)
-    }
-
     /// Whether no round trip between two cores was measured.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -136,16 +127,6 @@ mod tests {
             (0..count).map(move |nth| ns * (0.9 + 0.1 * f64::from((nth + 1) % 3)))
         };
         Placements::find(groups.iter().flat_map(around))
-    }
-
-    #[test]
-    fn placements_of_two_measurements_match_by_their_round_trips() {
-        let one = Placements::find([260.0; 4]);
-        let two = Placements::find([35.0, 35.0, 270.0, 270.0]);
-        assert_eq!(one.translate(&two, Far), Some(Only));
-        assert_eq!(one.translate(&two, Near), None);
-        assert_eq!(two.translate(&one, Only), Some(Far));
-        assert_eq!(two.translate(&one, Placement::Any), Some(Placement::Any));
     }
 
     #[test]

@@ -74,19 +74,6 @@ impl Record {
         Ok(record)
     }
 
-    /// Keeps the figures that fit into a table of another measurement: those of the same processor and distance.
-    pub(crate) fn fitted_to(mut self, other: &Head) -> Self {
-        let is_same_processor = self.head.machine.model == other.machine.model;
-        let fit = |figure: &Figure| {
-            let placement = other.placements.translate(&self.head.placements, figure.placement)?;
-            is_same_processor.then_some(Figure { placement, ..*figure })
-        };
-        for comparison in &mut self.comparisons {
-            comparison.figures = comparison.figures.iter().filter_map(fit).collect();
-        }
-        self
-    }
-
     /// Reads all figures of a part. `None` if there is no file.
     pub(crate) fn read(folder: &Path, part: &str) -> io::Result<Option<Self>> {
         let path = path(folder, part);

@@ -10,9 +10,15 @@ use crate::text::{digits, in_words, markdown, page_table, wrap};
 /// Stands in place of a figure that is void or was not measured.
 pub(crate) const ABSENT: &str = "–";
 
+/// A table in Markdown, with columns for each placement. Void figures have a mark.
+pub fn comparison_table(comparisons: &[Comparison]) -> String {
+    let (header, rows) = cells(&Vec::from_iter(comparisons));
+    markdown(header, rows)
+}
+
 /// All figures, the void ones with a mark, and the rules.
 pub(crate) fn for_terminal(record: &Record) -> String {
-    let (header, rows) = cells(&Vec::from_iter(&record.comparisons));
+    let table = comparison_table(&record.comparisons);
     let quick = match record.head.is_quick {
         true => {
             "\n! The runs were quick, or the build was not optimised: the figures mean nothing."
@@ -26,7 +32,7 @@ pub(crate) fn for_terminal(record: &Record) -> String {
              rounds in this placement, or the limits of its 95 % interval differ by more than a factor of {WIDTH_MAX}."
         ),
     };
-    format!("{}\n\n{}\n{}{quick}", markdown(header, rows), method(&record.head), wrap(&legend))
+    format!("{table}\n\n{}\n{}{quick}", method(&record.head), wrap(&legend))
 }
 
 /// The method and the table of a record whose void figures were removed. A comparison without any

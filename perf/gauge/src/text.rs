@@ -3,6 +3,7 @@
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
 
 use crate::figure::{Better, Figure, Verdict};
+use crate::stats::Interval;
 
 /// Formats a number with three significant digits, or with two if it is below 1.
 pub fn digits(value: f64) -> String {
@@ -25,10 +26,7 @@ pub fn digits(value: f64) -> String {
 ///
 /// The text of a void figure begins with `~`. A figure without a ratio has no other text.
 pub fn in_words(figure: &Figure) -> String {
-    let (ahead, behind) = match figure.better {
-        Better::Less | Better::More => ("faster", "slower"),
-        Better::Smaller => ("smaller", "larger"),
-    };
+    let (ahead, behind) = adjectives(figure.better);
     let words = match figure.verdict() {
         Some(Verdict::Ahead(times)) => format!("{} × {ahead}", factor(times)),
         Some(Verdict::Behind(times)) => format!("{} × {behind}", factor(times)),
@@ -36,6 +34,27 @@ pub fn in_words(figure: &Figure) -> String {
         None => String::new(),
     };
     if figure.is_void() { format!("~ {words}").trim_end().into() } else { words }
+}
+
+/// Says between which limits a ratio lies, such as `4.73 to 6.60 × faster`.
+pub(crate) fn interval_in_words(figure: &Figure) -> String {
+    let Some(Interval { low, high, .. }) = figure.ratio else { return String::new() };
+    let (ahead, behind) = adjectives(figure.better);
+    if low >= 1.0 {
+        format!("{} to {} × {ahead}", factor(low), factor(high))
+    } else if high <= 1.0 {
+        format!("{} to {} × {behind}", factor(high.recip()), factor(low.recip()))
+    } else {
+        format!("{} × {behind} to {} × {ahead}", factor(low.recip()), factor(high))
+    }
+}
+
+/// The words for a win and for a loss.
+fn adjectives(better: Better) -> (&'static str, &'static str) {
+    match better {
+        Better::Less | Better::More => ("faster", "slower"),
+        Better::Smaller => ("smaller", "larger"),
+    }
 }
 
 /// Formats a factor. From 20 on, a tenth is less than the noise.
@@ -81,7 +100,7 @@ pub(crate) fn wrap(paragraph: &str) -> String {
 }
 
 /// Escapes the text of an element of SVG.
-pub fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 const NEAR: f64 = 70.0;
 const FAR: f64 = 400.0;
-const PAGES: [&str; 3] = ["README.md", "docs/performance.md", "docs/speed.svg"];
+const PAGES: [&str; 3] = ["README.md", "perf/FIGURES.md", "docs/speed.svg"];
 
 struct Repository(TempDir);
 
@@ -23,6 +23,7 @@ impl Repository {
             "busy",
             "busy-calls",
             "cores",
+            "chat-server",
             "ablation",
             "latency",
             "bytes",
@@ -43,9 +44,11 @@ impl Repository {
         ];
         let repository = Self(tempfile::tempdir().unwrap());
         fs::create_dir(repository.0.path().join("docs")).unwrap();
+        fs::create_dir(repository.0.path().join("perf")).unwrap();
+        repository.put("docs/performance.md", &["journal", "nodes"].map(block).concat());
         repository.put("README.md", &block("headline"));
         repository.put("docs/channels.md", &block("handles"));
-        repository.put("docs/performance.md", &parts.map(block).concat());
+        repository.put("perf/FIGURES.md", &parts.map(block).concat());
         repository
     }
 
@@ -101,13 +104,9 @@ fn published(record: &Record) -> [String; 3] {
 }
 
 #[test]
-fn near_and_far_stand_apart_on_each_page() {
+fn near_and_far_stand_apart_and_the_readme_has_the_worse() {
     let [readme, page, plot] = published(&engine(&[(9, NEAR, 7.31), (9, FAR, 0.43)]));
-    assert!(
-        readme.contains("|mainspring, near|mainspring, far|")
-            && readme.contains("|7.31 × faster|2.33 × slower|"),
-        "{readme}"
-    );
+    assert!(readme.contains("|crossbeam-channel|2.33 × slower|\n"), "{readme}");
     assert!(
         page.contains("|crossbeam-channel|10.0|73.1|7.31 × faster|10.0|4.30|2.33 × slower|"),
         "{page}"
@@ -152,34 +151,26 @@ fn a_void_figure_stands_on_no_page() {
 
 #[test]
 fn a_machine_with_one_placement_has_one_column() {
-    let [readme, ..] = published(&engine(&[(9, FAR, 2.0)]));
-    assert!(readme.replace('\n', " ").contains("400 ns, one placement"), "{readme}");
-    assert!(readme.contains("|beside|mainspring|\n"), "{readme}");
+    let [_, page, _] = published(&engine(&[(9, FAR, 2.0)]));
+    assert!(page.replace('\n', " ").contains("400 ns, one placement"), "{page}");
+    assert!(page.contains("|beside|ours|peer|ratio|\n"), "{page}");
 }
 
 #[test]
-fn the_readme_takes_bytes_only_from_the_processor_and_the_distance_of_its_table() {
-    let is_in_readme = |line_ns, other_model: Option<&str>| {
-        let mut bytes = engine(&[(9, line_ns, 7.31)]);
-        bytes.head.part = "bytes".into();
-        bytes.comparisons[0].what = "20 to 275 bytes, ns".into();
-        if let Some(model) = other_model {
-            bytes.head.machine.model = model.into();
-        }
-        let repository = Repository::new();
-        repository.store(&engine(&[(9, FAR, 2.0)]));
-        repository.store(&bytes);
-        repository.write().unwrap();
-        assert!(repository.read("docs/performance.md").contains("7.31 × faster"));
-        repository.read("README.md").contains("7.31 × faster")
-    };
-    assert!(is_in_readme(FAR, None));
-    assert!(!is_in_readme(NEAR, None));
-    assert!(!is_in_readme(FAR, Some("another processor")));
+fn the_readme_shows_a_wide_interval_in_place_of_its_median() {
+    let cases = [
+        ([2.0, 3.0, 4.0], "|2.00 to 4.00 × faster|"),
+        ([0.25, 0.4, 0.5], "|2.00 to 4.00 × slower|"),
+        ([0.5, 1.5, 4.0], "|2.00 × slower to 4.00 × faster|"),
+    ];
+    for (ratios, words) in cases {
+        let [readme, ..] = published(&engine(&ratios.map(|ratio| (3, FAR, ratio))));
+        assert!(readme.contains(words), "{readme}");
+    }
 }
 
 #[test]
-fn the_readme_shows_single_messages_once_they_are_measured() {
+fn the_readme_shows_single_messages_once_they_are_measured_and_names_their_processor() {
     let repository = Repository::new();
     repository.store(&engine(&[(9, FAR, 2.0)]));
     repository.write().unwrap();
@@ -187,11 +178,14 @@ fn the_readme_shows_single_messages_once_they_are_measured() {
 
     let mut ordered = engine(&[(9, FAR, 7.31)]);
     ordered.head.part = "ordered".into();
-    ordered.comparisons[0].what = "`polled-stages`: three stages".into();
+    ordered.comparisons[0].what = "`polled-broadcast`: to three".into();
+    ordered.comparisons[0].peer = Some("tokio".into());
+    ordered.head.machine.model = "Abacus".into();
     repository.store(&ordered);
     repository.write().unwrap();
     let readme = repository.read("README.md");
-    assert!(readme.contains("three stages|crossbeam-channel|7.31 × faster|"), "{readme}");
+    assert!(readme.contains("three receivers|tokio's `broadcast`|7.31 × faster|"), "{readme}");
+    assert!(readme.contains("Abacus"), "{readme}");
 }
 
 #[test]
@@ -230,7 +224,7 @@ fn the_latencies_are_those_of_the_placement_with_the_most_rounds() {
     repository.store(&record);
     repository.write().unwrap();
 
-    let page = repository.read("docs/performance.md");
+    let page = repository.read("perf/FIGURES.md");
     let rows = "|p50|mainspring|100|200|300|1000|\n||ring|200|400|600|2000|\n|p99|mainspring|–|";
     assert!(page.contains("|ns, far|") && page.contains(rows), "{page}");
     // The axis spans 100 ns to 10 µs, so mainspring's line ends halfway up.
@@ -292,14 +286,14 @@ fn an_edited_figure_is_stale_and_edited_prose_is_not() {
 #[test]
 fn a_block_that_is_missing_doubled_or_open_is_refused() {
     let repository = Repository::new();
-    let page = repository.read("docs/performance.md");
+    let page = repository.read("perf/FIGURES.md");
     let wrong = [
         (page.replace("figures: sp", "figures: ps"), "`sp` is missing"),
         (page.repeat(2), "`engine` stands twice"),
         (page.replacen("<!-- end of figures -->", "", 1), "`engine` has no end"),
     ];
     for (text, why) in wrong {
-        repository.put("docs/performance.md", &text);
+        repository.put("perf/FIGURES.md", &text);
         assert!(repository.write().unwrap_err().contains(why), "{why}");
     }
 }

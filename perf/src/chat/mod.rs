@@ -14,17 +14,18 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use clap::value_parser;
+use gauge::{Better, Measure, Sample, Tally};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::failure::{Failure, Result};
-use crate::progress;
+use crate::{progress, versions};
 use clients::Clients;
 use server::{Library, Server};
 
-const LEGEND: &str = "\
-Each figure is the median of the rounds. A delay lasts from the write of a line until a client has read it, so it
-includes the work of the clients' thread. CPU time and memory are the server's. The CPU time includes the kernel's,
-and the memory excludes the buffers of the sockets.";
+const METHOD: &str = "The server is the example `chat`, and the peer is the same server on tokio's `broadcast`. A \
+    delay lasts from the write of a line until a client has read it, so it includes the work of the clients' thread. \
+    CPU time and memory are the server's. The CPU time includes the kernel's, and the memory excludes the buffers of \
+    the sockets.";
 
 /// Arguments of `cargo perf chat-server`.
 #[derive(Debug, clap::Args)]
@@ -40,15 +41,17 @@ pub(crate) struct Args {
     rounds: u32,
 }
 
-const MEASURES: [&str; 7] = [
-    "delay, median, ms",
-    "delay, 99th percentile, ms",
-    "delay, longest, ms",
-    "CPU for a single line and a reader, µs",
-    "CPU for a line of a burst and a reader, µs",
-    "CPU until all have joined, s",
-    "largest resident memory, MiB",
+const MEASURES: [(&str, Better); 7] = [
+    ("median delay, ms", Better::Less),
+    ("99th percentile of the delay, ms", Better::Less),
+    ("longest delay, ms", Better::Less),
+    ("CPU for a single line and a reader, µs", Better::Less),
+    ("CPU for a line of a burst and a reader, µs", Better::Less),
+    ("CPU until all have joined, s", Better::Less),
+    ("largest resident memory, MiB", Better::Smaller),
 ];
+
+const LIBRARIES: [Library; 2] = [Library::Mainspring, Library::Tokio];
 
 /// One figure for each of the [`MEASURES`].
 type Round = [f64; MEASURES.len()];
@@ -56,30 +59,30 @@ type Round = [f64; MEASURES.len()];
 pub(crate) fn run(args: &Args, out: &mut impl Write) -> Result<()> {
     allow_sockets(args.clients)?;
 
-    let mut servers = [(Library::Mainspring, Vec::new()), (Library::Tokio, Vec::new())];
-    for round in 1..=args.rounds {
-        for (library, rounds) in &mut servers {
-            let label = format!("round {round} of {}, {}", args.rounds, library.name());
+    let clients = args.clients;
+    let room = format!("One room has {clients} clients, of which {} do not read.", clients / 5);
+    let mut tally = Tally::new("chat-server", format!("{room} {METHOD}"))?;
+    tally.version("tokio", versions::of("tokio"));
+
+    while let Some(round) = tally.next_round(args.rounds as usize) {
+        for library in gauge::in_turn(round, LIBRARIES.len()).map(|at| LIBRARIES[at]) {
+            let label = format!("round {} of {}, {}", round + 1, args.rounds, library.name());
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            let measured = runtime.block_on(measure(*library, args, &label));
-            rounds.push(measured.map_err(|failure| failure.of(label))?);
+            let measured = runtime.block_on(measure(library, args, &label));
+            let values = measured.map_err(|failure| failure.of(label))?;
+
+            for ((what, better), value) in MEASURES.into_iter().zip(values) {
+                let what = &format!("{clients} clients, {what}");
+                // A run lasts for seconds, in which the cores can move. So every round counts.
+                tally.add(
+                    Measure { what, better },
+                    library.name(),
+                    Sample { value, line_ns: None },
+                );
+            }
         }
     }
-
-    let rows = MEASURES.iter().enumerate().map(|(index, &measure)| {
-        let median = |rounds: &[Round]| gauge::median(rounds.iter().map(|it| it[index]));
-        let [ours, theirs] = servers.each_ref().map(|(_, rounds)| median(rounds));
-        let [ours, theirs, ratio] = [ours, theirs, theirs / ours].map(gauge::digits);
-        [measure.into(), ours, theirs, ratio]
-    });
-    let table = gauge::markdown(["measure", "mainspring", "tokio", "tokio's over ours"], rows);
-    writeln!(
-        out,
-        "{} clients in one room, of which {} do not read.",
-        args.clients,
-        args.clients / 5
-    )?;
-    Ok(writeln!(out, "\n{table}\n\n{LEGEND}")?)
+    Ok(tally.finish(out)?)
 }
 
 /// Raises the soft limit of open files, which is often 1,024. The server inherits it.

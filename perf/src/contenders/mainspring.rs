@@ -215,7 +215,7 @@ impl Stamped for Mainspring {
 }
 
 /// Sends each message by `send_stamped`.
-struct StampedSender<T: Message>(mainspring::Sender<T>);
+pub(super) struct StampedSender<T: Message>(pub(super) mainspring::Sender<T>);
 
 impl<T: Message> Sender<T> for StampedSender<T> {
     #[inline]

@@ -13,7 +13,7 @@ use tokio::sync::broadcast;
 
 use super::broadcasts::TokioBroadcast;
 use super::channels::Crossbeam;
-use super::mainspring::Mainspring;
+use super::mainspring::{Mainspring, StampedSender};
 use super::select::Select;
 use super::{Closed, Contender, Group, Receiver, Sender};
 use crate::failure::{Failure, Result};
@@ -86,6 +86,15 @@ pub(crate) trait MergeMany: Contender {
         load: &Load,
         channels: usize,
     ) -> Result<(Vec<impl Sender<T>>, impl Inputs<T>)>;
+
+    /// Opens channels whose senders wait for the sequence number of each message. A peer has none, and only sends.
+    fn merge_stamped<T: Message>(
+        &self,
+        load: &Load,
+        channels: usize,
+    ) -> Result<(Vec<impl Sender<T>>, impl Inputs<T>)> {
+        self.merge_many(load, channels)
+    }
 }
 
 /// The receiving ends of several channels.
@@ -102,6 +111,17 @@ impl MergeMany for Mainspring {
     ) -> Result<(Vec<impl Sender<T>>, impl Inputs<T>)> {
         let (senders, receivers): (_, Vec<_>) =
             (0..channels).map(|_| self.0.channel::<T>()).unzip();
+        Ok((senders, Merge::<T>::new(receivers).map_err(Failure::set_up)?))
+    }
+
+    fn merge_stamped<T: Message>(
+        &self,
+        _: &Load,
+        channels: usize,
+    ) -> Result<(Vec<impl Sender<T>>, impl Inputs<T>)> {
+        let channels = (0..channels).map(|_| self.0.channel::<T>());
+        let (senders, receivers): (_, Vec<_>) =
+            channels.map(|(sender, receiver)| (StampedSender(sender), receiver)).unzip();
         Ok((senders, Merge::<T>::new(receivers).map_err(Failure::set_up)?))
     }
 }

@@ -2,10 +2,12 @@
 //!
 //! Each message is received before the next one is sent. So it pays for the order alone, where the messages of a
 //! stream share that cost. All scenarios but [`stage_trip`] run on one thread.
+//!
+//! [`hello`] differs: it is a stream between two threads, in which each message takes its sequence number alone.
 
 use std::time::Duration;
 
-use super::{Figures, Load, flow, trips};
+use super::{Figures, Load, MESSAGE, flow, per, trips};
 use crate::contenders::singles::{Chain, Inputs, Members, MergeMany, OpenGroup, Watched};
 use crate::contenders::{Closed, FanIn, Pair, Polled, Receiver, Sender};
 use crate::failure::{Failure, Result, check};
@@ -64,6 +66,38 @@ pub(super) fn merge_of<C: MergeMany, T: Message>(load: &Load, channels: usize) -
             Ok(receive()?)
         })
     })
+}
+
+/// The README's program: one thread sends to two channels in turn by `send_stamped`, and another reads their merge.
+pub(super) fn hello<C: MergeMany, T: Message>(load: &Load) -> Figures {
+    let contender = C::open(load)?;
+    let (senders, mut inputs) = contender.merge_stamped::<T>(load, 2)?;
+    let mut senders = InTurn::new(senders);
+    let messages = load.messages_each(1);
+    let expected = Expected::of::<T>([values(0, messages)]);
+
+    let mut threads = ThreadGroup::new(2, load.spin_up);
+    threads.spawn("sender", move |barrier| {
+        (0..WARM_UPS).try_for_each(|_| senders.send(T::of(flow::WARM_UP)))?;
+        barrier.measure_start(|| {
+            flow::send(&mut senders, values(0, messages), 1)?;
+            // The senders outlive the run. A select could report a closed channel while the other still has messages.
+            Ok(Some(senders))
+        })
+    })?;
+    threads.spawn("receiver", move |barrier| {
+        let mut receive = inputs.reader();
+        (0..WARM_UPS).try_for_each(|_| receive().map(drop))?;
+        barrier.measure(|| {
+            let mut sum = 0_u64;
+            for _ in 0..messages {
+                sum = sum.wrapping_add(receive()?.checksum());
+            }
+            expected.check(sum).map(|()| None)
+        })
+    })?;
+    let (took, _senders) = threads.join(load.timeout())?;
+    Ok(vec![per(MESSAGE, took, messages)])
 }
 
 /// Each member of a group polls for each message.

@@ -15,7 +15,7 @@ use super::mesh::mesh;
 use super::orders::{log_pipeline, marks, publishes, stamped, total_order};
 use super::polling::{channels, empty_poll, polled_stream, polled_trip};
 use super::singles::{
-    events, group_visit, merge_of, polled_broadcast, polled_stages, progress, stage_trip,
+    events, group_visit, hello, merge_of, polled_broadcast, polled_stages, progress, stage_trip,
     two_senders,
 };
 use super::streams::{many_to_one, merged, pairs, random, same_thread, shared_to_one};
@@ -130,6 +130,8 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(events(), word: Crossbeam)),
     single("merge-2", 200_000, "one thread sends to two channels in turn, and receives from both (Merge)",
         runs!(merge_of(2), word: Select)),
+    single("hello", 200_000, "one thread sends to two channels in turn (send_stamped), another reads both (Merge)",
+        runs!(hello(), word: Select)),
     single("merge-32", 100_000, "merge-2 with 32 channels",
         runs!(merge_of(32), word: Select)),
     single("polled-broadcast", 200_000, "one thread broadcasts a message, and polls three members",

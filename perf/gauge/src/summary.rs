@@ -1,0 +1,99 @@
+//! The short tables of the README and of the page on performance: one figure in each row, from any record.
+//!
+//! The rows are fixed, with the losses. A row shows the placement that is worse for mainspring. If the interval of that
+//! figure is too wide for a median, the row shows the interval, so that noise does not remove a row.
+
+use std::collections::BTreeSet;
+
+use crate::figure::{Figure, ROUNDS_MIN};
+use crate::headline::{Highlight, row};
+use crate::placement::Placement;
+use crate::record::Record;
+use crate::table;
+use crate::text::{in_words, interval_in_words, page_table, wrap};
+
+/// Rows, each with the part that measures it.
+pub type Summary = &'static [(&'static str, Highlight)];
+
+const CROSSBEAM: &str = "crossbeam-channel";
+
+/// The table of the README.
+#[rustfmt::skip]
+pub const HEADLINE: Summary = &[
+    ("ordered",     row("`hello`",             "crossbeam-select", "the program above, as a stream")),
+    ("engine",      row("`one-to-one`",        CROSSBEAM,          "a stream between two threads")),
+    ("engine",      row("`ping-pong`",         CROSSBEAM,          "a round trip between two threads")),
+    ("busy",        row("`busy-trip`",         "std-mpsc",         "a round trip on a core that is busy")),
+    ("engine",      row("`funnels`, 16 slots", "tokio-mpsc",       "ten tasks stream to one")),
+    ("chat-server", row(FEED_DELAY,            "tokio",            "a feed to 1,000 TCP clients, median delay")),
+    ("engine",      row("`mesh`, 1 token",     "tokio-mpsc",       "actors pass single messages")),
+    ("ordered",     row("`polled-broadcast`",  "tokio",            "single messages to three receivers")),
+    ("engine",      row("`churn`, churning",   CROSSBEAM,          "a clone of a `Sender` for each message")),
+];
+
+const FEED_DELAY: &str = "1000 clients, median delay, ms";
+
+#[rustfmt::skip]
+pub(crate) const JOURNAL: Summary = &[
+    ("journal", row("stream of 64 bytes, records/s",     "write and fdatasync", "a stream of records of 64 bytes")),
+    ("journal", row("stream of 64 bytes, records/s",     "raft-engine",         "a stream of records of 64 bytes")),
+    ("journal", row("one record of 64 bytes, µs",        "okaywal",             "one record, until it is on disk")),
+    ("journal", row("open and read 64 bytes, records/s", "raft-engine",         "opening and reading")),
+];
+
+#[rustfmt::skip]
+pub(crate) const NODES: Summary = &[
+    ("node",     row("a block, million/s",      "quinn", "a stream of arrays")),
+    ("brokers",  row("a block, million/s",      "NATS",  "a stream of arrays")),
+    ("node",     row("a block, round trip, µs", "quinn", "a round trip")),
+    ("services", row("one request, µs",         "NATS",  "a request to a service")),
+];
+
+/// The table, the machines, and the command that measures the missing rows. The records include void figures.
+pub(crate) fn block(summary: Summary, records: &[Record]) -> String {
+    let mut rows = Vec::new();
+    let mut machines = BTreeSet::new();
+    let mut missing = BTreeSet::new();
+    for (part, highlight) in summary {
+        let record = records.iter().find(|record| record.head.part == *part);
+        let Some((record, figure)) = record.zip(record.and_then(|it| worse(highlight, it))) else {
+            missing.insert(*part);
+            continue;
+        };
+        let words = if figure.is_void() { interval_in_words(figure) } else { in_words(figure) };
+        rows.push(vec![highlight.about.into(), known_as(highlight.peer).into(), words]);
+        machines.insert(table::machine(&record.head));
+    }
+
+    let mut notes = String::new();
+    if !machines.is_empty() {
+        let machines = Vec::from_iter(machines).join("; other rows on ");
+        notes += &format!("Measured by `perf/figures` on {machines}.");
+    }
+    if !missing.is_empty() {
+        let parts = Vec::from_iter(missing).join(" ");
+        notes += &format!(" `perf/figures {parts}` measures the missing rows.");
+    }
+    let header = ["use", "beside", "mainspring is"].map(String::from);
+    format!("{}\n{}\n", page_table(&header, &rows), wrap(&notes))
+}
+
+/// The figure with the lowest ratio, among the placements that have enough rounds.
+fn worse<'a>(highlight: &Highlight, record: &'a Record) -> Option<&'a Figure> {
+    let figures = highlight.find_in(record)?.figures.iter();
+    let counted =
+        figures.filter(|it| it.rounds >= ROUNDS_MIN && it.placement != Placement::Unsteady);
+    let ratios = counted.filter_map(|figure| Some((figure.ratio?.median, figure)));
+    ratios.min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, figure)| figure)
+}
+
+/// The name of a contender for a reader who does not know `cargo perf list`.
+fn known_as(peer: &str) -> &str {
+    match peer {
+        "crossbeam-select" => "crossbeam's `Select`",
+        "std-mpsc" => "`std::sync::mpsc`",
+        "tokio-mpsc" => "tokio's `mpsc`",
+        "tokio" => "tokio's `broadcast`",
+        _ => peer,
+    }
+}
