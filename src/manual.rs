@@ -16,6 +16,8 @@ use crate::*;
 pub(crate) use crate as codecs;
 #[cfg(all(doc, not(feature = "net")))]
 pub(crate) use crate as services;
+#[cfg(all(doc, not(all(feature = "jetstream", unix))))]
+pub(crate) use crate as standby;
 #[cfg(all(doc, not(feature = "websocket")))]
 pub(crate) use crate as trees;
 
@@ -74,6 +76,15 @@ pub mod services {
 
     #[cfg(doc)]
     use crate::node::*;
+}
+
+#[cfg(all(feature = "jetstream", unix))]
+pub mod standby {
+    #![cfg_attr(docsrs, doc(cfg(feature = "jetstream")))]
+    #![cfg_attr(doc, doc = include_str!("../docs/rustdoc/standby.md"))]
+
+    #[cfg(doc)]
+    use crate::journal::*;
 }
 
 #[cfg(feature = "websocket")]

@@ -15,6 +15,12 @@ use std::time::Duration;
 use mainspring::Seq;
 use mainspring::journal::{Postcard, Reader};
 
+fn program() -> Command {
+    // `cargo test` builds the examples, unless it is told to run a single file.
+    let tests = std::env::current_exe().unwrap();
+    Command::new(tests.ancestors().nth(2).unwrap().join("examples/exchange"))
+}
+
 /// The example with its follower. It is killed when this is dropped.
 struct Exchange {
     child: Child,
@@ -24,9 +30,7 @@ struct Exchange {
 
 impl Exchange {
     fn start(folder: &Path) -> Self {
-        // `cargo test` builds the examples, unless it is told to run a single file.
-        let tests = std::env::current_exe().unwrap();
-        let mut command = Command::new(tests.ancestors().nth(2).unwrap().join("examples/exchange"));
+        let mut command = program();
         let mut child =
             command.arg(folder).arg("--no-traders").stdout(Stdio::piped()).spawn().unwrap();
         let mut printed = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -197,4 +201,17 @@ fn a_recorded_day_replays_to_the_same_answers() {
     }
     assert_eq!(answers, std::fs::read_to_string(day.join("answers.txt")).unwrap());
     assert!(answers.contains("expired") && answers.contains("filled"));
+}
+
+#[cfg(feature = "jetstream")]
+#[test]
+fn after_a_kill_the_standby_goes_on_with_the_same_book() {
+    if crate::nats::program().is_none() {
+        return crate::skipped::skip(&format!("the example's failover ({})", crate::nats::LACK));
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let output = program().arg("--failover").current_dir(&folder).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert!(printed.contains("the pause was ") && printed.contains("book of 6, "), "{printed}");
 }

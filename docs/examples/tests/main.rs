@@ -4,7 +4,14 @@
 #[path = "../../../tests/engine/support/mod.rs"]
 mod support;
 
-#[cfg(feature = "websocket")]
+#[cfg(all(feature = "jetstream", unix))]
+#[path = "../../../tests/support/nats.rs"]
+mod nats;
+#[cfg(all(feature = "jetstream", unix))]
+#[path = "../../../tests/support/skipped.rs"]
+mod skipped;
+
+#[cfg(any(feature = "websocket", feature = "jetstream"))]
 #[path = "../../../tests/support/ports.rs"]
 mod ports;
 

@@ -5,17 +5,20 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::value_parser;
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use mainspring::journal::{self, Codec, Journal, RECORD_BYTES_MAX, Raw};
-use mainspring::{Engine, Sender};
+use indicatif::ProgressBar;
+use mainspring::journal::{
+    self, Builder, Codec, Journal, Mirror, RECORD_BYTES_MAX, Raw, Reader, Schema,
+};
+use mainspring::{Engine, Sender, Seq};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 
+use super::output::spinner;
+use super::stream::{self, StreamArgs};
 use super::{Error, LINES};
-use crate::command::bar::draw_target;
 use crate::command::signal::StopSignals;
 use crate::command::terminal::say;
-use crate::command::values::size_within;
+use crate::command::values::{size_within, time_within};
 
 const READ_BYTES: usize = 64 << 10;
 /// The lines that can gather while the disk syncs.
@@ -43,23 +46,40 @@ pub(super) struct Args {
     /// Show only errors
     #[arg(short, long)]
     quiet: bool,
+
+    /// Mirror this stream into the folder, stand by, and read the input only as its writer
+    #[arg(long = "stream", value_name = "URL", help_heading = "Stream")]
+    url: Option<String>,
+
+    /// The name that `status` shows for this writer [default: the id of the process]
+    #[arg(long, requires = "url", help_heading = "Stream")]
+    name: Option<String>,
+
+    /// A standby takes over when this writer has been silent for so long [default: 5s]
+    #[arg(long, value_name = "TIME", requires = "url", help_heading = "Stream")]
+    #[arg(value_parser = time_within(Duration::from_millis(100), Duration::from_secs(86_400)))]
+    lease: Option<Duration>,
+
+    #[command(flatten)]
+    stream: StreamArgs,
 }
 
 const AFTER_HELP: &str = "\
 Examples:
   mainspring journal append events < events.log
   mainspring subscribe orders | mainspring journal append orders
+  mainspring journal append events --stream nats://one,two,three/events < events.log
 
 Exit status: 0 if all lines are on the disk, 1 if not, 2 for wrong usage, and 129, 130 or 143
 after a signal. After an early end, the message tells how many lines are on the disk.";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {
     let signals = StopSignals::catch().map_err(Error::Input)?;
-    let builder = Journal::open(&args.folder, LINES, Raw)?;
-    let stored = builder.stored_schema();
-    if (&*stored.name, &*stored.codec) != (LINES, Raw.name()) {
-        return Err(Error::OtherSchema(stored.clone()));
-    }
+    let builder = match &args.url {
+        Some(url) => take_over(args, url, &signals)?,
+        None => Journal::open(&args.folder, LINES, Raw)?,
+    };
+    check_schema(builder.stored_schema())?;
 
     let before = builder.last();
     let engine = Engine::builder().capacity(CAPACITY).start_after(before).build();
@@ -68,7 +88,7 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
     let builder = builder.segment_bytes(args.segment_size as u32).input(input, |line| line);
     let journal = builder.start(&engine)?;
 
-    let bar = if args.quiet { ProgressBar::hidden() } else { spinner() };
+    let bar = spinner("lines on the disk", args.quiet);
     let sent =
         Sending { lines, journal: &journal, count: 0, unsynced_bytes: 0 }.run(&signals, &bar);
     let closed = journal.close();
@@ -84,11 +104,39 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
     Ok(())
 }
 
-fn spinner() -> ProgressBar {
-    let style = ProgressStyle::with_template("{spinner} {human_pos} lines on the disk, {elapsed}");
-    ProgressBar::with_draw_target(None, draw_target())
-        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
-        .with_finish(ProgressFinish::AndClear)
+fn check_schema(stored: &Schema) -> Result<(), Error> {
+    if (&*stored.name, &*stored.codec) == (LINES, Raw.name()) {
+        Ok(())
+    } else {
+        Err(Error::OtherSchema(stored.clone()))
+    }
+}
+
+/// Stands by until this process is the writer of the stream.
+fn take_over(args: &Args, url: &str, signals: &StopSignals) -> Result<Builder<Vec<u8>>, Error> {
+    let mut stream = args.stream.at(url)?;
+    if let Some(lease) = args.lease {
+        stream = stream.lease(lease);
+    }
+    let mirror = Mirror::start(&args.folder, &stream)?;
+    let last = stream::wait(&mirror, mirror.caught_up(), signals, args.quiet)?;
+    // A claim of a program's journal would delay that program's own standby.
+    if last > Seq::ZERO
+        && let Ok(reader) = Reader::open_raw(&args.folder, last)
+    {
+        check_schema(reader.schema())?;
+    }
+
+    mirror
+        .stand_by(&args.name.clone().unwrap_or_else(|| format!("process {}", std::process::id())));
+    if !args.quiet {
+        say(format_args!("standing by, at number {last}"));
+    }
+    let last = stream::wait(&mirror, mirror.claimed(), signals, args.quiet)?;
+    if !args.quiet {
+        say(format_args!("writing, after number {last}"));
+    }
+    Ok(mirror.into_journal(LINES, Raw)?)
 }
 
 struct Sending<'a> {

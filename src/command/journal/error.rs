@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::io::{self, ErrorKind};
+use std::path::PathBuf;
 
 use mainspring::Seq;
-use mainspring::journal::{self, RECORD_BYTES_MAX, Repair, Schema};
+use mainspring::journal::{self, RECORD_BYTES_MAX, Refusal, Repair, Schema};
 
 use crate::command::signal::Signal;
 
@@ -30,6 +31,9 @@ pub(crate) enum Error {
     NotCut(journal::Error),
     /// `copy` cannot continue the journal that its target has, for this reason.
     OtherCopy(&'static str),
+    PasswordFile(PathBuf, io::Error),
+    /// `status` has found so many faults, and has printed them.
+    Unhealthy(usize),
 }
 
 impl Error {
@@ -37,6 +41,7 @@ impl Error {
         match self {
             Self::Signal(signal) => signal.exit_code(),
             Self::Stored(_, cause) => cause.exit_code(),
+            Self::Journal(journal::Error::Stream { reason: Refusal::Url(_), .. }) => 2,
             _ if self.is_silent() => 141,
             _ => 1,
         }
@@ -68,7 +73,16 @@ impl fmt::Display for Error {
             {
                 write!(f, "{file:?} is no folder, and a journal needs one")
             }
+            Self::Journal(error @ journal::Error::Stream { reason: Refusal::Login, .. }) => write!(
+                f,
+                "{error}. The URL has the user, as in nats://USER@HOST/NAME, and --password-file or \
+                 MAINSPRING_NATS_PASSWORD the password"
+            ),
             Self::Journal(error) => error.fmt(f),
+            Self::PasswordFile(file, error) => {
+                write!(f, "cannot read the password in {file:?}: {error}")
+            }
+            Self::Unhealthy(faults) => write!(f, "the stream is not healthy; faults: {faults}"),
             Self::OtherSchema(found) => {
                 write!(f, "the journal has the schema {found}, so lines cannot be added to it")
             }

@@ -18,6 +18,18 @@ pub(super) fn byte_progress() -> impl FnMut(u64, u64) {
     }
 }
 
+/// Returns a line that shows its position as a count of `what`.
+pub(super) fn spinner(what: &str, is_quiet: bool) -> ProgressBar {
+    if is_quiet {
+        return ProgressBar::hidden();
+    }
+    let style =
+        ProgressStyle::with_template(&format!("{{spinner}} {{human_pos}} {what}, {{elapsed}}"));
+    ProgressBar::with_draw_target(None, draw_target())
+        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
+        .with_finish(ProgressFinish::AndClear)
+}
+
 pub(super) fn name_of(file: &Path) -> String {
     file.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }

@@ -12,12 +12,24 @@
 //! The matcher reads its inputs from the journal, so an answer means that the request is on the disk. Recovery is the
 //! same loop, and so are the follower and the test that replays a day. Clients are served only after the recovery.
 //! Ctrl-C closes the journal: the matcher then applies and answers all that was stored, and saves a snapshot.
+//!
+//! With `--features jetstream`, several processes can share one journal: `standby` has that start, and `failover` shows it.
 
 #![expect(clippy::print_stdout, reason = "an example")]
 
 mod book;
+#[cfg(feature = "jetstream")]
+mod failover;
 mod gateway;
 mod matcher;
+#[cfg(feature = "jetstream")]
+#[path = "../../../../tests/support/nats.rs"]
+mod nats;
+#[cfg(feature = "jetstream")]
+#[path = "../../../../tests/support/ports.rs"]
+mod ports;
+#[cfg(feature = "jetstream")]
+mod standby;
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -32,7 +44,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
-use book::{Book, SCHEMA};
+use book::{Book, Input, SCHEMA};
 use gateway::Gateway;
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -40,8 +52,12 @@ type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + 
 /// It is small, so that a short run prunes.
 const SEGMENT_BYTES: u32 = 16 << 10;
 
-const USAGE: &str =
-    "usage: exchange [FOLDER] [--no-traders]; the folder is target/exchange by default";
+const USAGE: &str = "\
+usage: exchange [FOLDER] [--no-traders]; the folder is target/exchange by default
+with the feature jetstream:
+  exchange --failover                              kill a writer, and watch its standby go on
+  exchange --servers                               run three servers of NATS until Ctrl-C
+  exchange FOLDER --stream URL --listen ADDRESS    stand by, and then serve";
 
 fn main() -> ExitCode {
     let words: Vec<_> = env::args().skip(1).collect();
@@ -51,6 +67,12 @@ fn main() -> ExitCode {
         [folder] if !folder.starts_with('-') => run(folder, true),
         [folder, "--no-traders"] => run(folder, false),
         [folder, "--follow"] => follow(folder),
+        #[cfg(feature = "jetstream")]
+        [folder, "--stream", url, "--listen", address] => standby::run(folder, url, address),
+        #[cfg(feature = "jetstream")]
+        ["--failover"] => failover::show(),
+        #[cfg(feature = "jetstream")]
+        ["--servers"] => failover::run_servers(),
         _ => Err(USAGE.into()),
     };
     result
@@ -60,17 +82,29 @@ fn main() -> ExitCode {
 
 #[tokio::main]
 async fn run(folder: &str, has_traders: bool) -> Result {
-    let journal = Journal::open(folder, SCHEMA, Postcard)?.segment_bytes(SEGMENT_BYTES);
+    let journal = Journal::open(folder, SCHEMA, Postcard)?;
+    serve(journal, load(folder)?, folder, "127.0.0.1:0", has_traders).await
+}
+
+/// Serves clients as the journal's writer. The book has all entries up to `applied`.
+async fn serve(
+    journal: journal::Builder<Input>,
+    (applied, book): (Seq, Book),
+    folder: &str,
+    address: &str,
+    has_traders: bool,
+) -> Result {
+    let journal = journal.segment_bytes(SEGMENT_BYTES);
     let recovered = journal.last();
     let engine = Engine::builder().start_after(recovered).build()?;
     let (requests, input) = engine.channel();
     let journal = journal.upgrade_only_at_snapshot().input(input, |it| it).start(&engine)?;
-    let (saved, book) = load(folder)?;
-    let entries = journal.read_after(saved)?.into_async()?;
+    let saved = latest_snapshot(folder)?.map_or(Seq::ZERO, |(seq, _)| seq);
+    let entries = journal.read_after(applied)?.into_async()?;
 
     let (mut interrupt, mut terminate) =
         (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let listener = TcpListener::bind(address).await?;
     let address = listener.local_addr()?;
     println!("process {} serves {address}; its journal is {folder}", std::process::id());
     // The follower ends when its input closes, and so with this process.
@@ -92,7 +126,7 @@ async fn run(folder: &str, has_traders: bool) -> Result {
         gateway.accept(listener).await;
         Some(())
     };
-    let mut matching = pin!(matcher::run(&journal, entries, book, calls));
+    let mut matching = pin!(matcher::run(&journal, entries, book, saved, calls));
     let matching_until_stopped = async {
         tokio::select! {
             failed = &mut matching => return failed,

@@ -40,15 +40,15 @@ impl Clients {
 
 /// Applies the stored entries, and then the new ones, until the journal has closed or failed.
 ///
-/// No client is connected during the recovery, so the old answers reach none.
+/// No client is connected during the recovery, so the old answers reach none. `saved` is the newest snapshot.
 pub(crate) async fn run(
     journal: &Journal<Input>,
     mut entries: AsyncReader<Input>,
     mut book: Book,
+    mut saved: Seq,
     mut calls: mpsc::Receiver<Call>,
 ) -> Result {
     let mut clients = Clients::default();
-    let mut saved = entries.position();
     let mut tried = saved;
     loop {
         tokio::select! {

@@ -1,0 +1,57 @@
+//! `mainspring journal create`: makes a stream from a journal.
+
+use std::path::PathBuf;
+
+use clap::value_parser;
+use mainspring::Seq;
+
+use super::Error;
+use super::output::byte_progress;
+use super::stream::{StreamArgs, URL_HELP};
+use crate::command::terminal::say;
+use crate::command::values::number;
+
+/// Create a stream of NATS JetStream, and upload a closed journal into it, for mirrors and standbys.
+///
+/// The servers need version 2.15 or later, and `sync_interval: always`. The folder is a copy of the stream from then on.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct Args {
+    #[arg(help = URL_HELP)]
+    url: String,
+
+    /// The folder of the journal; without a journal there, the stream gets an empty one
+    #[arg(value_name = "DIR", value_parser = value_parser!(PathBuf))]
+    folder: PathBuf,
+
+    /// How many servers store the stream; three survive the loss of one
+    #[arg(long, value_name = "N", default_value = "3", value_parser = number(1_u8..=5))]
+    replicas: u8,
+
+    /// Show only errors
+    #[arg(short, long)]
+    quiet: bool,
+
+    #[command(flatten)]
+    stream: StreamArgs,
+}
+
+const AFTER_HELP: &str = "\
+Examples:
+  mainspring journal create nats://one,two,three/book book
+  mainspring journal create nats://localhost/book book --replicas 1
+
+Exit status: 0 if the stream has the whole journal, 1 if it exists already or after another
+error, and 2 for wrong usage. After an interruption, run it again.";
+
+pub(super) fn run(args: &Args) -> Result<(), Error> {
+    let stream = args.stream.at(&args.url)?;
+    let mut bar = (!args.quiet).then(byte_progress);
+    let progress = move |done, total| bar.iter_mut().for_each(|show| show(done, total));
+    match stream.create_with_progress(&args.folder, args.replicas, progress)? {
+        _ if args.quiet => {}
+        Seq::ZERO => say(format_args!("created: {stream}, with an empty journal")),
+        last => say(format_args!("created: {stream}; the last number is {last}")),
+    }
+    Ok(())
+}

@@ -1,0 +1,63 @@
+//! Reads a server's settings from its monitoring address. A client's connection does not show them.
+
+use std::io::{self, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::command::values;
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+const ANSWER_BYTES_MAX: usize = 1 << 20;
+
+pub(super) struct Settings {
+    pub(super) name: String,
+    pub(super) syncs_always: bool,
+}
+
+/// Parses `HOST:PORT` or `http://HOST:PORT`.
+pub(super) fn address(text: &str) -> Result<String, &'static str> {
+    let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
+    let address = values::address(address).ok().filter(|it| !it.contains('/'));
+    address.ok_or("give the host and the port of a server's setting `http`, such as one:8222")
+}
+
+pub(super) fn settings_at(address: &str) -> io::Result<Settings> {
+    settings_in(&get(address, "/varz")?)
+        .ok_or_else(|| io::Error::other("it is no monitoring address of nats-server"))
+}
+
+fn get(address: &str, path: &str) -> io::Result<Vec<u8>> {
+    let mut connected = Err(io::Error::other("its host has no address"));
+    for address in address.to_socket_addrs()? {
+        connected = connected.or_else(|_| TcpStream::connect_timeout(&address, TIMEOUT));
+    }
+    let mut socket = connected?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
+    // In HTTP/1.0, an answer has no chunks, and ends with the connection.
+    socket.write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes())?;
+
+    let began = Instant::now();
+    let (mut answer, mut buffer) = (Vec::new(), [0; 4096]);
+    while answer.len() < ANSWER_BYTES_MAX && began.elapsed() < TIMEOUT {
+        match socket.read(&mut buffer) {
+            Ok(0) => return Ok(answer),
+            Ok(len) => answer.extend_from_slice(&buffer[..len]),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+            Err(error) => return Err(error),
+        }
+    }
+    Err(io::Error::other("it gives no whole answer"))
+}
+
+fn settings_in(answer: &[u8]) -> Option<Settings> {
+    let mut headers = [httparse::EMPTY_HEADER; 64];
+    let head = httparse::Response::new(&mut headers).parse(answer).ok()?;
+    let httparse::Status::Complete(head_len) = head else { return None };
+    let page: Value = serde_json::from_slice(&answer[head_len..]).ok()?;
+    Some(Settings {
+        name: page["server_name"].as_str()?.into(),
+        syncs_always: page["jetstream"]["config"]["sync_always"] == true,
+    })
+}

@@ -1,0 +1,110 @@
+//! What the subcommands for a stream share: their options, and the wait for a mirror.
+//!
+//! A URL stays text until the library reads it. The parser of the arguments would repeat a wrong one, with its password.
+
+use std::env;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use mainspring::Seq;
+use mainspring::journal::{self, Mirror, Stream};
+use rustix::event::Timespec;
+
+use super::Error;
+use super::output::spinner;
+use crate::command::signal::StopSignals;
+use crate::command::terminal::say;
+use crate::command::values::time;
+
+const PASSWORD_VARIABLE: &str = "MAINSPRING_NATS_PASSWORD";
+const PASSWORD_FILE_MAX: u64 = 64 << 10;
+/// How often the progress is shown.
+const LOOK: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+/// After so long with failed requests and no message, the user is told.
+const WARN_AFTER: Duration = Duration::from_secs(3);
+
+pub(super) const URL_HELP: &str =
+    "The stream: nats://[USER@]HOST[:PORT][,HOST[:PORT]...]/NAME, or the same with tls://";
+
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Stream")]
+pub(super) struct StreamArgs {
+    /// File whose first line is the password of the URL's user. The variable MAINSPRING_NATS_PASSWORD can have the
+    /// password itself
+    #[arg(long, value_name = "FILE", requires = "url")]
+    password_file: Option<PathBuf>,
+
+    /// Require TLS, and trust the certificates of this PEM file [default for tls://: those of the system]
+    #[arg(long, value_name = "FILE", requires = "url")]
+    root_certificate: Option<PathBuf>,
+
+    /// Give up when the servers have not answered for so long [default: 60s; for status 5s]
+    #[arg(long, value_name = "TIME", value_parser = time, requires = "url")]
+    pub(super) patience: Option<Duration>,
+}
+
+impl StreamArgs {
+    pub(super) fn at(&self, url: &str) -> Result<Stream, Error> {
+        let mut stream = Stream::at(url)?;
+        if let Some(file) = &self.password_file {
+            stream = stream.password(
+                first_line(file).map_err(|error| Error::PasswordFile(file.clone(), error))?,
+            );
+        } else if let Some(password) = env::var_os(PASSWORD_VARIABLE).filter(|it| !it.is_empty()) {
+            stream = stream.password(password.to_string_lossy());
+        }
+        if let Some(file) = &self.root_certificate {
+            stream = stream.root_certificate(file);
+        }
+        if let Some(patience) = self.patience {
+            stream = stream.patience(patience);
+        }
+        Ok(stream)
+    }
+}
+
+/// A byte order mark tells the encoding.
+fn first_line(file: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(file)?.take(PASSWORD_FILE_MAX).read_to_end(&mut bytes)?;
+    let text = encoding_rs::UTF_8.decode(&bytes).0;
+    let line = text.split(['\r', '\n']).next().filter(|line| !line.is_empty());
+    line.map(str::to_owned).ok_or_else(|| io::Error::other("its first line is empty"))
+}
+
+/// Shows the progress of a mirror until an event of it, or a signal.
+pub(super) fn wait(
+    mirror: &Mirror,
+    event: impl Future<Output = Result<Seq, journal::Error>>,
+    signals: &StopSignals,
+    is_quiet: bool,
+) -> Result<Seq, Error> {
+    let bar = spinner("messages behind, at number {msg}", is_quiet);
+    let mut event = pin!(event);
+    let mut retries = mirror.stats().retries;
+    let mut has_warned = false;
+    loop {
+        if let Some(result) = event.as_mut().now_or_never() {
+            return Ok(result?);
+        }
+        if let Some(signal) = signals.poll(&mut Vec::new(), Some(&LOOK)).map_err(Error::Input)? {
+            return Err(Error::Signal(signal));
+        }
+
+        let stats = mirror.stats();
+        bar.set_position(stats.messages_behind);
+        bar.set_message(stats.last.to_string());
+        if stats.silence < WARN_AFTER {
+            (retries, has_warned) = (stats.retries, false);
+        } else if stats.retries > retries && !has_warned && !is_quiet {
+            bar.suspend(|| {
+                say(format_args!("warning: the stream's servers do not answer; trying again"))
+            });
+            has_warned = true;
+        }
+    }
+}
