@@ -14,32 +14,32 @@ use serde_json::{Value, json};
 use crate::process::heed_signals;
 use crate::signals::send_signal;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_mainspring");
+pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_mainspring");
 
 /// A command that is killed when the test ends, also if the test fails.
-struct Running(Option<Child>);
+pub(crate) struct Running(Option<Child>);
 
 impl Running {
     fn start(folder: &Path, words: &str) -> Self {
         Self::of(Command::new(PROGRAM).arg("journal").args(words.split(' ')).arg(folder))
     }
 
-    fn of(command: &mut Command) -> Self {
+    pub(crate) fn of(command: &mut Command) -> Self {
         heed_signals();
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         Self(Some(command.spawn().unwrap()))
     }
 
-    fn child(&mut self) -> &mut Child {
+    pub(crate) fn child(&mut self) -> &mut Child {
         self.0.as_mut().unwrap()
     }
 
     /// A command that has failed does not read its whole input.
-    fn write(&mut self, input: &[u8]) {
+    pub(crate) fn write(&mut self, input: &[u8]) {
         self.child().stdin.as_mut().unwrap().write_all(input).ok();
     }
 
-    fn finish(mut self) -> Output {
+    pub(crate) fn finish(mut self) -> Output {
         self.0.take().unwrap().wait_with_output().unwrap()
     }
 }

@@ -4,6 +4,8 @@
 
 mod demo;
 mod journal;
+#[path = "../support/nats.rs"]
+mod nats;
 mod node;
 #[path = "../support/ports.rs"]
 mod ports;
@@ -13,4 +15,5 @@ mod route;
 mod signals;
 #[path = "../support/skipped.rs"]
 mod skipped;
+mod standby;
 mod values;

@@ -1,1 +1,30 @@
-//! x
+//! Tests of journals in a stream. Most run on a simulated stream and simulated disks; `real` needs nats-server.
+
+#![cfg(all(unix, not(loom)))]
+
+#[expect(dead_code, reason = "the tests of the plain journal need more of it")]
+#[path = "../journal/disk.rs"]
+mod disk;
+#[path = "../support/nats.rs"]
+mod nats;
+#[path = "../support/ports.rs"]
+mod ports;
+#[path = "../support/journal.rs"]
+mod resumption;
+#[path = "../support/signals.rs"]
+mod signals;
+#[path = "../support/skipped.rs"]
+mod skipped;
+#[expect(dead_code, reason = "the tests of the plain journal need more of it")]
+#[path = "../journal/support.rs"]
+mod support;
+
+mod crashes;
+mod decoding;
+mod histories;
+mod machine;
+mod mirrors;
+mod real;
+mod released;
+mod simulation;
+mod takeovers;

@@ -1,8 +1,8 @@
 //! Makes a stream from a closed journal. Nothing else creates one: a lost stream must not return as an empty journal.
 //!
-//! All messages but the last have an endless lease, so half an upload is never claimed. Their run is the stream's
-//! token. So a second upload of the same folder has the same bytes, and the conditional append passes over those that
-//! are stored.
+//! All messages but the last have an endless lease, so half an upload is never claimed. Their run is made of the
+//! stream's token and the folder's content. So only a second upload of the same folder has the same bytes, and the
+//! conditional append passes over those that are stored.
 
 use std::path::Path;
 
@@ -80,7 +80,7 @@ impl Folder {
             link,
             folder: self.clone(),
             token,
-            run: token,
+            run: token ^ replica.fingerprint()?,
             lease_ms: ENDLESS,
             tip: Tip::default(),
         };

@@ -7,13 +7,13 @@ const VERSION: u8 = 1;
 /// The bytes of a message beside its piece.
 const FRAME_BYTES: usize = 54;
 /// The most bytes of one change of blocks: the largest block, behind the small ones that an upload has gathered.
-pub(super) const BLOCKS_BYTES_MAX: u64 = 21 << 20;
+pub(crate) const BLOCKS_BYTES_MAX: u64 = 21 << 20;
 /// The lease of an upload, which no standby may interrupt.
-pub(super) const ENDLESS: u32 = u32::MAX;
+pub(crate) const ENDLESS: u32 = u32::MAX;
 
 /// What a change is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// It changes nothing. Its bytes are the writer's name.
     Mark = 0,
     Segment = 1,
@@ -25,22 +25,22 @@ pub(super) enum Kind {
 
 /// A change, or a part of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Piece<'a> {
-    pub(super) kind: Kind,
+pub(crate) struct Piece<'a> {
+    pub(crate) kind: Kind,
     /// The N of the segment, also for its blocks; the number of the snapshot or of the prune.
-    pub(super) number: u64,
-    pub(super) offset: u64,
+    pub(crate) number: u64,
+    pub(crate) offset: u64,
     /// The bytes of the whole change.
-    pub(super) size: u64,
-    pub(super) bytes: &'a [u8],
+    pub(crate) size: u64,
+    pub(crate) bytes: &'a [u8],
 }
 
 impl<'a> Piece<'a> {
-    pub(super) fn whole(kind: Kind, number: u64, bytes: &'a [u8]) -> Self {
+    pub(crate) fn whole(kind: Kind, number: u64, bytes: &'a [u8]) -> Self {
         Self { kind, number, offset: 0, size: bytes.len() as u64, bytes }
     }
 
-    pub(super) fn is_last(&self) -> bool {
+    pub(crate) fn is_last(&self) -> bool {
         self.offset + self.bytes.len() as u64 == self.size
     }
 
@@ -56,26 +56,26 @@ impl<'a> Piece<'a> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct StreamMessage<'a> {
+pub(crate) struct StreamMessage<'a> {
     /// Its sequence number in the stream.
-    pub(super) index: u64,
+    pub(crate) index: u64,
     /// The random number of its writer's claim. So no two writers make the same bytes.
-    pub(super) run: u64,
-    pub(super) lease_ms: u32,
-    pub(super) sum_before: u32,
-    pub(super) piece: Piece<'a>,
+    pub(crate) run: u64,
+    pub(crate) lease_ms: u32,
+    pub(crate) sum_before: u32,
+    pub(crate) piece: Piece<'a>,
 }
 
 /// Why some bytes are no message.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Invalid {
+pub(crate) enum Invalid {
     Damaged,
     Version(u8),
 }
 
 impl<'a> StreamMessage<'a> {
     /// Returns the bytes, and the sum with which they end.
-    pub(super) fn encode(&self) -> (Vec<u8>, u32) {
+    pub(crate) fn encode(&self) -> (Vec<u8>, u32) {
         let Piece { kind, number, offset, size, bytes } = self.piece;
         let mut out = Vec::with_capacity(FRAME_BYTES + bytes.len());
         out.extend([VERSION, kind as u8]);
@@ -89,7 +89,7 @@ impl<'a> StreamMessage<'a> {
     }
 
     /// Returns the message and its sum. Each version begins with its number, and ends with such a sum.
-    pub(super) fn decode(bytes: &'a [u8]) -> Result<(Self, u32), Invalid> {
+    pub(crate) fn decode(bytes: &'a [u8]) -> Result<(Self, u32), Invalid> {
         let (bytes, sum) = bytes.split_last_chunk().ok_or(Invalid::Damaged)?;
         let sum = u32::from_le_bytes(*sum);
         match bytes.split_first().filter(|_| crc32fast::hash(bytes) == sum) {
@@ -127,7 +127,7 @@ impl<'a> StreamMessage<'a> {
 
 /// The changes that have begun, and are not finished.
 #[derive(Default)]
-pub(super) struct Assembly {
+pub(crate) struct Assembly {
     run: u64,
     /// For each of the two kinds, the next piece without its bytes.
     next_of_blocks: Option<Piece<'static>>,
@@ -139,7 +139,7 @@ impl Assembly {
     /// Takes the next message. Returns a whole change, or the next piece of a snapshot, which may not fit in memory.
     ///
     /// It drops a piece whose beginning it has not seen. A purge leaves such pieces.
-    pub(super) fn add<'a>(&'a mut self, message: &StreamMessage<'a>) -> Option<Piece<'a>> {
+    pub(crate) fn add<'a>(&'a mut self, message: &StreamMessage<'a>) -> Option<Piece<'a>> {
         if message.run != self.run {
             *self = Self { run: message.run, ..Self::default() };
         }
@@ -166,7 +166,7 @@ impl Assembly {
     }
 
     /// Whether no change is unfinished.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.next_of_blocks.is_none() && self.next_of_snapshot.is_none()
     }
 }

@@ -2,6 +2,10 @@
 //!
 //! The same folder always gives the same changes. So an upload that was interrupted can be repeated.
 
+use std::hash::Hasher;
+
+use fnv::FnvHasher;
+
 use super::replica::Replica;
 use crate::Seq;
 use crate::journal::entry::Schema;
@@ -27,6 +31,16 @@ impl Replica {
             progress(done, total);
         })?;
         report.damage.into_iter().next().map_or(Ok(bytes), Err)
+    }
+
+    /// Returns a number that differs for a copy of a part of the upload.
+    pub(in crate::journal) fn fingerprint(&self) -> Result<u64> {
+        let Head { segment, last, .. } = self.head().unwrap_or_default();
+        let mut hasher = FnvHasher::default();
+        for number in [segment, last].into_iter().chain(self.folder.list()?.snapshots) {
+            hasher.write(&number.get().to_le_bytes());
+        }
+        Ok(hasher.finish())
     }
 
     /// Passes all changes to `store`, and returns where they lead. Creates an empty journal if the folder has none.

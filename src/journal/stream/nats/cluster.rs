@@ -44,6 +44,9 @@ impl Cluster {
             return Err("has a second scheme");
         }
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
+        if login.contains('@') {
+            return Err("has a second `@` (in a password, write that as %40)");
+        }
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
         let (hosts, name) = rest.split_once('/').ok_or("names no stream")?;
 

@@ -59,11 +59,12 @@ pub(crate) enum Suite {
 }
 
 /// The suites that a test's name begins with.
-const NAMED_SUITES: [(&str, Suite); 8] = [
+const NAMED_SUITES: [(&str, Suite); 9] = [
     ("loom", Suite::Loom),
     ("histories", Suite::Histories),
     ("supervise", Suite::Layer("supervise", "")),
     ("journal", Suite::Layer("journal", "journal")),
+    ("standby", Suite::Layer("standby", "jetstream")),
     ("node", Suite::Layer("node", "net,tokio")),
     ("object", Suite::Layer("object", "net,object")),
     ("tree", Suite::Layer("tree", "net,websocket")),

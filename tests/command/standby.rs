@@ -1,0 +1,160 @@
+//! `mainspring journal` with a stream: `create`, `mirror`, `append --stream` and `status`, on a real server.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::Command;
+
+use mainspring::Engine;
+use mainspring::journal::{Journal, Raw};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::journal::{PROGRAM, Running};
+use crate::nats::{self, Cluster};
+use crate::signals::send_signal;
+use crate::skipped::skip;
+
+struct Site {
+    cluster: Cluster,
+    root: TempDir,
+}
+
+impl Site {
+    fn start(settings: &str) -> Option<Self> {
+        if nats::program().is_none() {
+            skip(&format!("command::{} ({})", std::thread::current().name().unwrap(), nats::LACK));
+            return None;
+        }
+        let root = tempfile::tempdir().unwrap();
+        Some(Self { cluster: Cluster::start(root.path(), 1, settings).unwrap(), root })
+    }
+
+    /// In the words, `URL` stands for the stream, and `HOST` for its server.
+    fn command(&self, words: &str) -> Command {
+        let words = words
+            .replace("URL", "nats://HOST/lines")
+            .replace("HOST", &self.cluster.servers[0].address);
+        let mut command = Command::new(PROGRAM);
+        command.arg("journal").args(words.split(' ')).current_dir(&self.root);
+        command
+    }
+
+    /// Starts a command, and returns when it has said this.
+    fn start_until(&self, words: &str, said: &str) -> Running {
+        let mut running = Running::of(&mut self.command(words));
+        let mut lines = BufReader::new(running.child().stderr.as_mut().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().contains(said)), "{words}");
+        running
+    }
+
+    #[track_caller]
+    fn run(&self, words: &str, input: &str, code: i32) -> String {
+        finish(Running::of(&mut self.command(words)), input, code)
+    }
+}
+
+/// Returns the output and the messages of a command that has to end with this code.
+#[track_caller]
+fn finish(mut running: Running, input: &str, code: i32) -> String {
+    running.write(input.as_bytes());
+    let output = running.finish();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{text}");
+    text
+}
+
+#[test]
+fn lines_go_into_a_stream_from_writer_to_standby_and_out_again() {
+    let Some(site) = Site::start("") else { return };
+    site.run("append a", "1\n", 0);
+    assert!(site.run("mirror URL b --once", "", 1).contains("it does not exist"));
+    site.run("create URL a --replicas 1", "", 0);
+    for words in ["append a", "prune a", "check a --cut"] {
+        assert!(site.run(words, "", 1).contains("is a copy of a stream"));
+    }
+
+    let mut writer = site.start_until("append a --stream URL --name first --lease 60", "writing");
+    let standby = site.start_until("append b --stream URL", "standing by");
+    let mut mirror = site.start_until("mirror URL c", "caught up");
+    assert!(site.run("status URL", "", 0).contains("writer: first"));
+    writer.write(b"2\n");
+    finish(writer, "3\n", 0);
+    finish(standby, "4\n", 0);
+    send_signal(mirror.child(), "TERM");
+    finish(mirror, "", 143);
+
+    site.run("mirror URL c --once", "", 0);
+    site.run("check c", "", 0);
+    fs::remove_file(site.root.path().join("c/stream")).unwrap();
+    site.run("append c", "5\n", 0);
+    assert_eq!(site.run("cat c", "", 0), "1\n2\n3\n4\n5\n");
+}
+
+#[test]
+fn status_finds_a_silent_writer_and_a_server_that_syncs_late() {
+    let Some(mut site) = Site::start("") else { return };
+    site.run("create URL a --replicas 1", "", 0);
+    let status = format!("status URL --json --monitor http://{}", site.cluster.servers[0].monitor);
+    let report: Value = serde_json::from_str(&site.run(&status, "", 0)).unwrap();
+    assert!(report["writer"].is_null() && report["servers"][0]["syncs_always"] == true, "{report}");
+    assert!(site.run("status URL --monitor HOST", "", 1).contains("cannot check"));
+
+    drop(site.start_until("append a --stream URL --lease 100ms", "writing"));
+    let server = &mut site.cluster.servers[0];
+    server.kill();
+    let settings = fs::read_to_string(server.settings()).unwrap();
+    fs::write(server.settings(), settings.replace(", sync_interval: always", "")).unwrap();
+    assert!(site.run("status URL --patience 200ms", "", 1).contains("cannot reach"));
+    site.cluster.heal().unwrap();
+    let said = site.run(&status, "", 1);
+    assert!(
+        said.contains("set `sync_interval: always`") && said.contains("silent beyond its lease"),
+        "{said}"
+    );
+}
+
+#[test]
+fn the_password_comes_from_a_file_or_the_environment_and_no_log_shows_it() {
+    let Some(site) = Site::start("authorization { user: clerk, password: sesame }") else { return };
+    fs::write(site.root.path().join("secret"), "\u{feff}sesame\r\n").unwrap();
+    for (words, variable, code) in [
+        ("create nats://clerk@HOST/lines a --replicas 1 --password-file secret", "", 0),
+        ("append a --stream nats://clerk@HOST/lines", "sesame", 0),
+        ("status nats://clerk:sesame@HOST/lines", "", 0),
+        ("status nats://clerk@HOST/lines", "sesame2", 1),
+        ("status nats://clerk:sesame@HOST", "", 2),
+    ] {
+        let mut command = site.command(words);
+        command.env("RUST_LOG", "trace").env("MAINSPRING_NATS_PASSWORD", variable);
+        let said = finish(Running::of(&mut command), "", code);
+        assert!(!said.contains("sesame") && said.contains("CONNECT") == (code < 2), "{said}");
+        assert_eq!(said.contains("refuse the login"), code == 1);
+    }
+}
+
+#[test]
+fn a_mirror_needs_the_same_memory_for_a_journal_of_ten_times_the_size() {
+    let Some(site) = Site::start("") else { return };
+    let [small, large] = [16, 160].map(|megabytes: usize| {
+        let engine = Engine::builder().capacity(8).build().unwrap();
+        let (mut sender, input) = engine.channel();
+        let builder =
+            Journal::open(site.root.path().join(format!("from-{megabytes}")), "blobs/1", Raw)
+                .unwrap();
+        let journal = builder.input(input, |it| it).start(&engine).unwrap();
+        for _ in 0..3 * megabytes {
+            journal.wait_for(sender.send_stamped(vec![1; 256 << 10]).unwrap()).unwrap();
+        }
+        journal.save(journal.close().unwrap(), &vec![1; megabytes << 18]).unwrap();
+
+        site.run(&format!("create URL-{megabytes} from-{megabytes} --replicas 1"), "", 0);
+        let mut mirror =
+            site.start_until(&format!("mirror URL-{megabytes} to-{megabytes}"), "caught up");
+        let status = fs::read_to_string(format!("/proc/{}/status", mirror.child().id())).unwrap();
+        let peak = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1);
+        peak.unwrap().parse::<usize>().unwrap()
+    });
+    println!("{small} KiB, and {large} KiB");
+    // How many buffers of a pull are alive at once depends on the timing.
+    assert!(large < small + (8 << 10));
+}

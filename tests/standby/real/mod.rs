@@ -1,0 +1,112 @@
+//! Tests on real servers and real disks. Without a server, each one says that it is skipped.
+
+mod failures;
+mod faults;
+mod refusals;
+mod service;
+mod uploads;
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use mainspring::journal::{Mirror, Stream};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::machine::writer_of;
+use crate::nats::{self, Cluster};
+use crate::signals::send_signal;
+use crate::skipped::skip;
+use crate::support::{LONG, Running};
+
+/// Servers, and a folder for them and for the machines.
+struct Site {
+    cluster: Cluster,
+    stream: Stream,
+    root: TempDir,
+}
+
+/// Says that the test is skipped if there is no server.
+fn has_server() -> bool {
+    let has_server = nats::program().is_some();
+    if !has_server {
+        skip(&format!("standby::{} ({})", std::thread::current().name().unwrap(), nats::LACK));
+    }
+    has_server
+}
+
+impl Site {
+    /// Starts servers with further settings, and without a stream.
+    fn bare(servers: usize, settings: &str) -> Option<Self> {
+        let root = has_server().then(tempfile::tempdir)?.unwrap();
+        let cluster = Cluster::start(root.path(), servers, settings).unwrap();
+        Some(Self { stream: Stream::at(&cluster.url("quotes")).unwrap(), cluster, root })
+    }
+
+    /// Starts servers that all have a stream with an empty journal.
+    fn start(servers: u8) -> Option<Self> {
+        let site = Self::bare(servers.into(), "")?;
+        site.stream.create(site.folder("first"), servers).unwrap();
+        Some(site)
+    }
+
+    fn folder(&self, machine: &str) -> PathBuf {
+        self.root.path().join(machine)
+    }
+
+    fn mirror(&self, machine: &str) -> Mirror {
+        Mirror::open(self.folder(machine), &self.stream).unwrap()
+    }
+
+    fn writer(&self, machine: &str) -> Running {
+        writer_of(self.mirror(machine)).unwrap()
+    }
+
+    /// Returns the index of the stream's leader.
+    fn leader(&self) -> usize {
+        self.stream.status().unwrap().servers[0].name[1..].parse().unwrap()
+    }
+
+    fn signal(&self, server: usize, signal: &str) {
+        send_signal(self.cluster.servers[server].process(), signal);
+    }
+
+    /// Starts the servers that were killed, and waits until each has all messages.
+    fn heal(&mut self) {
+        self.cluster.heal().unwrap();
+        let began = Instant::now();
+        while !self.stream.status().unwrap().servers.iter().all(|it| it.is_current) {
+            assert!(began.elapsed() < LONG, "a server stays behind");
+            // No event tells that.
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
+    /// Makes a request as an operator's tool does.
+    #[tokio::main(flavor = "current_thread")]
+    async fn request(&self, subject: String, body: Bytes) -> Value {
+        let client = async_nats::connect(&self.cluster.servers[0].address).await.unwrap();
+        let answer: Value =
+            serde_json::from_slice(&client.request(subject, body).await.unwrap().payload).unwrap();
+        assert!(answer["error"].is_null(), "{answer}");
+        answer
+    }
+
+    fn api(&self, action: &str, body: &Value) -> Value {
+        let body = if body.is_null() { String::new() } else { body.to_string() };
+        self.request(format!("$JS.API.{action}.quotes"), body.into())
+    }
+
+    fn settings(&self) -> Value {
+        self.api("STREAM.INFO", &Value::Null)["config"].take()
+    }
+
+    /// Changes a setting of the stream. Returns its old value.
+    fn set(&self, key: &str, value: impl Into<Value>) -> Value {
+        let mut settings = self.settings();
+        let old = std::mem::replace(&mut settings[key], value.into());
+        self.api("STREAM.UPDATE", &settings);
+        old
+    }
+}

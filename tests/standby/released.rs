@@ -1,0 +1,99 @@
+//! The messages of each released version keep their meaning, and spoilt ones are refused.
+//!
+//! `version_1/` was written by the first release with streams: the upload of `tests/journal/version_1` in small pieces,
+//! and then a writer's records, snapshot and prune. Each line of `messages` has a subject and its message. `stream` is
+//! that writer's file. Never write these files again.
+
+use bytes::Bytes;
+use mainspring::journal::servers::Label;
+use mainspring::journal::{Error, Mirror, Postcard, Refusal};
+
+use crate::decoding::check_bytes;
+use crate::machine::Machine;
+use crate::simulation::World;
+use crate::support::{assert_fails, drain, messages_of};
+
+pub(crate) fn version_1() -> impl Iterator<Item = (&'static str, Bytes)> {
+    include_str!("version_1/messages").lines().map(|line| {
+        let (subject, hex) = line.split_once(' ').unwrap();
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        (subject, (0..hex.len()).step_by(2).map(byte).collect())
+    })
+}
+
+pub(crate) fn assert_records_of_version_1(mirror: &Mirror) {
+    let (entries, _) =
+        drain(&mut mirror.read_after::<String>("quotes/3", Postcard, 9.into()).unwrap());
+    assert_eq!(messages_of(&entries), ["short".into(), "long ".repeat(20)]);
+    assert_fails!(
+        mirror.read_after::<u64>("quotes/3", Postcard, 9.into()),
+        Error::OtherType { .. }
+    );
+}
+
+fn world_of_version_1() -> World {
+    let world = World::default();
+    for (index, (subject, bytes)) in (1..).zip(version_1()) {
+        let mut stored = world.lock();
+        stored.token = u64::from_str_radix(subject.split('.').nth(2).unwrap(), 16).ok();
+        stored.messages.insert(index, (Label::Data, bytes));
+    }
+    world
+}
+
+#[test]
+fn a_stream_of_version_1_is_mirrored_and_its_bookmark_is_read() {
+    let world = world_of_version_1();
+    let machine = Machine::new(&world);
+    assert_records_of_version_1(&machine.mirror().unwrap());
+    assert_eq!(machine.disk.folder().latest_snapshot().unwrap(), Some((9.into(), vec![b'9'; 100])));
+    assert_eq!(machine.disk.names(".log").len(), 1);
+
+    // Only the bookmark lets a mirror pass over the earlier messages.
+    machine.disk.put("stream", Some(include_bytes!("version_1/stream").into()));
+    world.lock().messages.pop_first();
+    assert_records_of_version_1(&machine.mirror().unwrap());
+}
+
+/// Changes one byte of a message, and gives it a right sum again. It is the last message then.
+fn spoil(world: &World, index: u64, change: impl FnOnce(&mut [u8])) {
+    let mut stored = world.lock();
+    stored.messages.split_off(&(index + 1));
+    let bytes = &mut stored.messages.get_mut(&index).unwrap().1;
+    let mut body = bytes[..bytes.len() - 4].to_vec();
+    change(&mut body);
+    *bytes = [&body[..], &crc32fast::hash(&body).to_le_bytes()].concat().into();
+}
+
+#[test]
+fn a_message_of_a_later_version_is_named() {
+    let world = world_of_version_1();
+    spoil(&world, 3, |body| body[0] = 2);
+    assert_fails!(Machine::new(&world).mirror(), Error::Stream { reason: Refusal::Version(2), .. });
+}
+
+#[test]
+fn no_spoilt_message_causes_a_panic_or_damages_a_folder() {
+    let mut rng = fastrand::Rng::with_seed(1);
+    let short = version_1().filter(|(_, bytes)| bytes.len() < 256);
+    let intact = Vec::from_iter(
+        short.flat_map(|(_, it)| [&[it.len() as u8 - 4], &it[..it.len() - 4]].concat()),
+    );
+    assert!(check_bytes(&intact) > 10);
+    for _ in 0..200 {
+        let mut bytes = intact.clone();
+        bytes[rng.usize(..intact.len())] ^= 1 << rng.u8(..8);
+        check_bytes(&bytes);
+
+        let world = world_of_version_1();
+        let index = rng.u64(2..=world.lock().last());
+        spoil(&world, index, |body| body[rng.usize(..body.len())] ^= 1 << rng.u8(..8));
+        let machine = Machine::new(&world);
+        let mirror =
+            machine.disk.folder().mirror(&machine.stream().patience(Default::default())).unwrap();
+        let end = crate::machine::finish(mirror.caught_up()).and_then(|_| mirror.close());
+        assert!(!matches!(end, Err(Error::Panicked { .. })), "{end:?}");
+        assert!(crate::support::check(&machine.disk).damage.is_empty());
+    }
+}
+
