@@ -43,9 +43,25 @@ impl<T: Send + 'static> Journal<T> {
     /// `schema` names the type of the messages, such as `book/1`. Choose a new name when their encoding changes: a
     /// reader refuses records of another schema or codec.
     ///
+    /// [`Postcard`](super::Postcard) and [`Json`](super::Json) read each message back, and refuse one that would
+    /// change, or could not be read at a restart. [`Raw`](super::Raw) stores bytes as they are. A [`Codec`] of your own
+    /// is faster, and is trusted.
+    ///
+    /// `Postcard` first runs the type's `Deserialize` on sample values, to learn its *shape*. A shape lacks the tuple
+    /// fields and map values behind a type that refuses the sample values, so put such types into named fields. There
+    /// are no shapes with other codecs, or with `panic = "abort"`.
+    ///
     /// The journal keeps to this folder, also if it is moved. The process may fork before it calls
     /// [`start`](Builder::start), which then succeeds in only one of the two. Until then, the folder stays locked while
     /// either process has its builder.
+    ///
+    /// # Damage
+    ///
+    /// Damage that the newest snapshot covers lets a service start as usual, unless it is in the last block, or in a
+    /// header that the service needs. Readers check the older segments as they read them.
+    ///
+    /// One case cannot be told from a torn block: the power fails, the file `head` is behind, and the disk also spoils
+    /// the last blocks that it had synced.
     ///
     /// # Blocking
     ///
@@ -131,6 +147,13 @@ impl<T: Send + 'static> Builder<T> {
     /// The input counts a message as [handled](crate::Progress) when it is on the disk. After a clean end of the
     /// journal, it counts as dropped. After a failure, it [ends early](Receiver::stage) as a stage does, unless it is a
     /// skipping member.
+    ///
+    /// What [`Group::remove`](crate::Group::remove) drops is not recorded. Neither is a topic's message that is in
+    /// transit when the journal or the engine closes.
+    ///
+    /// A message above [`RECORD_BYTES_MAX`](super::RECORD_BYTES_MAX), or one that the codec refuses, ends the journal.
+    /// The messages before it are stored. A topic's message becomes a gap instead, and is undelivered. A publisher on
+    /// the journal's own node then gets the count, but no copy of the message.
     pub fn input<M: Send + 'static>(
         mut self,
         from: Receiver<M>,
@@ -147,6 +170,9 @@ impl<T: Send + 'static> Builder<T> {
     /// Has an idle writer sleep for this time between two looks at its inputs. Then no sender has to wake it.
     ///
     /// That saves a sender a system call, and delays a record or a tick by up to `pause`.
+    ///
+    /// To record a service's traffic without making it wait for the disk, combine this with a [skipping
+    /// member](crate::Group::subscribe_skipping) of a large capacity as the input.
     pub fn poll_every(mut self, pause: Duration) -> Self {
         self.settings.poll = Some(pause);
         self

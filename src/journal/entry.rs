@@ -14,7 +14,8 @@ pub struct Entry<T> {
     /// The number that the engine has assigned. Numbers rise; events that were not recorded leave holes.
     pub seq: Seq,
     /// The time of the system's clock when the record was written. It never falls, also across restarts. While
-    /// that clock is behind, it [goes on](super#time-and-timers) by the monotonic clock.
+    /// that clock is behind, it [goes on](super#time-and-timers) by the monotonic clock, 1 % slower. So timers fire,
+    /// and a lead of a second is gone after 100 seconds.
     pub time: SystemTime,
     /// What was recorded.
     pub record: Record<T>,
@@ -26,8 +27,12 @@ pub enum Record<T> {
     /// A message of an input.
     Message(T),
     /// Only the time has moved. [`Reader::recv_by`](super::Reader::recv_by) asks for ticks.
+    ///
+    /// A tick names no timer, so a spare one does no harm. A replay asks for none, a cancellation cannot race, and each
+    /// timer changes the state once.
     Tick,
-    /// An input has lost so many messages here. The count is 0 if it is unknown.
+    /// An input has lost so many messages here. The count is 0 if it is unknown, as for a node that has died, and may
+    /// have sent nothing.
     Gap(u64),
 }
 

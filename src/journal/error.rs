@@ -148,6 +148,8 @@ pub enum Error {
     /// The time is up.
     Timeout,
     /// The writer's segment was replaced or truncated by another program.
+    ///
+    /// The writer notices that before it confirms the next record. A deleted segment is [`Missing`](Self::Missing).
     Replaced {
         /// The segment.
         file: PathBuf,
@@ -166,6 +168,8 @@ pub enum Error {
         change: String,
     },
     /// The file with the shape of a type has changed since it was stored. No record is lost.
+    ///
+    /// After a [`cut`](super::cut), the next type that records something is trusted.
     DamagedShape {
         /// That file.
         file: PathBuf,

@@ -19,6 +19,9 @@ use crate::sync::{block_on, block_on_timeout};
 ///
 /// Threads can share it. It ends when all its inputs have closed, at [`close`](Self::close), or at its first error.
 /// Dropping it closes it; only `close` returns the error.
+///
+/// Timers that are left at the end fire in the next run. A failed sync is never tried again. A lack of descriptors does
+/// not end the journal: its segment grows meanwhile.
 pub struct Journal<T> {
     pub(super) running: Arc<Running>,
     pub(super) schema: Schema,
@@ -168,6 +171,9 @@ impl<T> Journal<T> {
     /// Deletes the segments whose records all have numbers up to `up_to`, and the snapshots below that number.
     ///
     /// The last segment stays. A reader that still needs a deleted segment gets [`Pruned`](Error::Pruned).
+    ///
+    /// A plain log has no snapshot to prune up to. If no program replays it from its beginning, move its oldest
+    /// segments into an [archive](Reader::open), with a copy of the files `*.shape`.
     ///
     /// # Blocking
     ///

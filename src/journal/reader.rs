@@ -28,6 +28,8 @@ const POLL_AT_REST: Duration = Duration::from_millis(50);
 /// [`Journal::read_after`](super::Journal::read_after) makes a reader that the writer wakes. [`Reader::open`] makes one
 /// for any process. After an error, a reader stays in front of the entry that it could not return. For a task,
 /// call [`into_async`](Self::into_async).
+///
+/// A reader reads on its caller's thread, and holds 128 KiB, or the largest block that it has met.
 pub struct Reader<T> {
     pub(super) cursor: Cursor,
     codec: Arc<dyn Codec<T>>,
@@ -59,6 +61,13 @@ impl<T: 'static> Reader<T> {
     ///
     /// It follows the journal also across restarts of the writer, and so never ends. While it waits, it looks at the
     /// file `head` each millisecond, and after an idle second each 50 ms. It asks for no ticks.
+    ///
+    /// After a loss of power or in a copy, `head` can be old. [`recv`](Self::recv) then waits for the next writer, and
+    /// [`try_recv`](Self::try_recv) reads on to the last whole block. If a restore or a repair takes away what the
+    /// reader has returned, the reader fails: open it again after the snapshot.
+    ///
+    /// The folder can be an *archive*, which has only some segments. It is read whole, also from a read-only disk.
+    /// If the folder is moved, the reader keeps to the path.
     ///
     /// # Errors
     ///

@@ -74,7 +74,17 @@ impl Stats {
 impl Stats {
     /// Returns the report in the OpenMetrics text format, as a whole exposition.
     ///
-    /// [The manual](super#statistics) lists the families.
+    /// | family, after `mainspring_journal_` | value |
+    /// |---|---|
+    /// | `last` | the last number on the disk |
+    /// | `records_total`, `gaps_total`, `bytes_total` | what was synced since the start |
+    /// | `syncs_total` | the syncs of blocks |
+    /// | `sync_seconds_total`, `sync_max_seconds` | the time to write and sync all blocks, and the slowest |
+    /// | `failed` | 1 after an error |
+    /// | `clock_lead_seconds` | how far the journal's time is ahead of the system's clock |
+    /// | `role` | 0 for a writer, 1 for a [standby](crate::manual::standby), 2 for a mirror |
+    /// | `messages_behind` | a mirror's lag |
+    /// | `silence_seconds`, `retries_total` | with a stream: the time since the last message; the failed requests |
     pub fn to_open_metrics(&self) -> String {
         let mut text = String::new();
         self.add_to_open_metrics(&mut text);

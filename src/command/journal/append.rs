@@ -32,6 +32,8 @@ const LOOK: Duration = Duration::from_millis(200);
 ///
 /// A line is stored as it is, whatever its bytes are, and may have 16 MiB. The lines that have come are synced at once,
 /// so the command can run for a long time.
+///
+/// After a signal or an error, it says how many lines are on the disk.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
