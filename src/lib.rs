@@ -43,13 +43,27 @@
 //!
 //! Begin with the [tutorial](manual::tutorial). The [manual] lists all pages, and [`error`] has the engine's errors.
 //!
-//! # Features
-#![cfg_attr(doc, doc = include_str!("../docs/rustdoc/features.md"))]
+#![cfg_attr(doc, doc = include_str!("links.md"), doc = include_str!("../docs/features.md"))]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;
+
+// The page of a layer names the items of the root as a user does.
+#[cfg(doc)]
+extern crate self as mainspring;
+
+/// Defines the links of a page for rustdoc: those to other pages, and those to these items. See `manual.rs`.
+#[cfg(doc)]
+macro_rules! links {
+    ($($item:path),* $(,)?) => {
+        concat!(
+            include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/links.md")),
+            $("[`", stringify!($item), "`]: ", stringify!($item), "\n",)*
+        )
+    };
+}
 
 #[macro_use]
 mod sync;

@@ -29,7 +29,15 @@
 //! | `tasks` | what a timer causes |
 //! | `receive` | what a message causes |
 //!
-#![cfg_attr(doc, doc = include_str!("../../docs/rustdoc/cluster.md"))]
+#![cfg_attr(doc, doc = links!(
+    Config::lan, Config::suspicion_periods, Config::wan, DataError, Event, Event::Broadcast, Event::Metadata, Identity,
+    Membership, Membership::announce, Membership::backlog, Membership::broadcast, Membership::handle_data,
+    Membership::handle_timer, Membership::leave, Membership::len, Membership::me, Membership::members, Membership::new,
+    Membership::set_config, Membership::set_metadata, Membership::with_life, Notification, Notification::MemberUp,
+    Notification::Rename, OwnedNotification, Runtime, Runtime::notify_more, Runtime::send_stream, Runtime::send_to,
+    Timer,
+))]
+#![cfg_attr(doc, doc = include_str!("../../docs/cluster.md"))]
 
 mod config;
 mod identity;

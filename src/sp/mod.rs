@@ -13,7 +13,12 @@
 //! | `reactor` | the I/O thread |
 //! | `facade` | sessions, sockets, endpoints, devices, probes |
 //!
-#![cfg_attr(doc, doc = include_str!("../../docs/rustdoc/sp.md"))]
+#![cfg_attr(doc, doc = links!(
+    Bus, ConfigOption, ConfigOption::RecvPreferNew, Device, Message::seq, Pair, Pair1, Probe, Protocol, Pub, Pull, Push,
+    Rep, Req, Respondent, Session, Session::create_bridge_device, SessionBuilder::engine, SessionBuilder::tls,
+    Socket::close, Socket::context, Socket::wait_until, Stats::faults, Sub, Surveyor, Tls::replace, Transport,
+))]
+#![cfg_attr(doc, doc = include_str!("../../docs/sp.md"))]
 
 mod core;
 mod error;

@@ -1,10 +1,11 @@
 //! The manual reads well on a git host, and rustdoc has all of it. `docs/contributing.md` describes the form of a page.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
 use pulldown_cmark::{
-    BrokenLink, CodeBlockKind, Event, HeadingLevel, Options, Parser, Tag, TagEnd,
+    BrokenLink, CodeBlockKind, Event, HeadingLevel, LinkType, Options, Parser, Tag, TagEnd,
 };
 
 use super::{File, check, files, is_comment, root};
@@ -41,6 +42,12 @@ struct Rendered {
     headings: Vec<(HeadingLevel, String)>,
     /// The targets of links and pictures.
     targets: Vec<String>,
+    /// The targets that stand in the text, and not in a definition.
+    inline: Vec<String>,
+    /// The labels of the links by reference.
+    labels: BTreeSet<String>,
+    /// The target of each label that is defined.
+    definitions: BTreeMap<String, String>,
     /// What stands in brackets and leads nowhere.
     undefined: Vec<String>,
     /// The code of the examples in Rust.
@@ -58,12 +65,23 @@ impl Rendered {
         let parser = Parser::new_with_broken_link_callback(markdown, options, Some(note_undefined));
 
         let mut page = Self::default();
+        for (label, definition) in parser.reference_definitions().iter() {
+            page.definitions.insert(label.to_owned(), definition.dest.to_string());
+        }
         let mut text = String::new();
         let mut is_rust = false;
         for event in parser {
             match event {
                 Event::Text(part) | Event::Code(part) => text.push_str(&part),
-                Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
+                Event::Start(
+                    Tag::Link { link_type, dest_url, id, .. }
+                    | Tag::Image { link_type, dest_url, id, .. },
+                ) => {
+                    if matches!(link_type, LinkType::Inline | LinkType::Autolink) {
+                        page.inline.push(dest_url.to_string());
+                    } else {
+                        page.labels.insert(id.to_string());
+                    }
                     page.targets.push(dest_url.to_string());
                 }
                 Event::Start(Tag::Heading { .. }) => text.clear(),
@@ -164,15 +182,10 @@ fn each_kind_of_fault_in_a_page_is_found() {
 }
 
 #[test]
-fn the_index_lists_each_page_and_rustdoc_includes_it() {
+fn the_index_lists_each_page() {
     let listed = Rendered::of(&File::read("docs/README.md").text).targets;
-    let files = files();
     for name in names_in_docs() {
         assert!(listed.contains(&name), "docs/README.md does not list {name}");
-
-        let inclusion = format!("/docs/rustdoc/{name}\"))]");
-        let includes = |file: &File| file.is_library() && file.text.contains(&inclusion);
-        assert!(files.iter().any(includes), "no module includes {name}");
     }
 }
 
@@ -184,29 +197,139 @@ fn only_rustdoc_reads_the_pages() {
     check(|file, complain| {
         for (number, line) in file.lines().filter(|(_, line)| !is_comment(line)) {
             let includes_page = line.contains("include_str!(") && line.contains("/docs/");
-            if file.is_library() && includes_page && !line.contains("[cfg_attr(doc, ") {
+            let is_for_rustdoc =
+                line.contains("[cfg_attr(doc, ") || line.contains("[cfg_attr(all(doc, ");
+            if file.is_library() && includes_page && !is_for_rustdoc {
                 complain(number, "includes a page in each build");
             }
         }
     });
 }
 
-/// Rustdoc checks the links to modules and items. It would pass over a link to a file.
-#[test]
-fn pages_for_rustdoc_have_the_same_examples_and_no_link_to_a_file() {
-    for name in names_in_docs() {
-        let written = Rendered::of(&File::read(&format!("docs/{name}")).text);
-        let built = Rendered::of(&File::read(&format!("docs/rustdoc/{name}")).text);
+fn pages_in_rustdoc() -> impl Iterator<Item = File> {
+    let names = names_in_docs().into_iter().chain(["README.md".to_owned()]);
+    names.map(|name| File::read(&format!("docs/{name}")))
+}
 
-        let shown = |example: &String| -> String {
-            example.split_inclusive('\n').filter(|line| !line.starts_with("# ")).collect()
-        };
-        assert_eq!(Vec::from_iter(built.examples.iter().map(shown)), written.examples, "in {name}");
-        for target in built.targets {
-            let forms = ["#", "https://", "data:", "crate::", "mod@crate::"];
-            assert!(forms.iter().any(|form| target.starts_with(form)), "{name} has {target}");
+/// Returns what is wrong with the links of a page. `items` are the arguments of its `links!`.
+fn faults_of_links(markdown: &str, items: &[&str]) -> Vec<String> {
+    let page = Rendered::of(markdown);
+    let mut faults = Vec::new();
+
+    for target in &page.inline {
+        if !target.starts_with('#') && !target.starts_with("https://") {
+            faults.push(format!("{target} needs a link by reference"));
         }
     }
+    if markdown.replace("```", "").contains("``") {
+        faults.push("two backticks make no link".to_owned());
+    }
+    for label in page.labels.iter().filter(|label| !page.definitions.contains_key(*label)) {
+        faults.push(format!("[{label}] is defined in another case"));
+    }
+    for item in items.iter().filter(|item| !page.labels.contains(&format!("`{item}`"))) {
+        faults.push(format!("{item} of `links!` is not used"));
+    }
+
+    for (label, target) in &page.definitions {
+        if !page.labels.contains(label) {
+            faults.push(format!("[{label}] is not used"));
+        }
+        if label.starts_with('`') {
+            let item = label.trim_matches('`');
+            if !items.contains(&item) {
+                faults.push(format!("{item} is not in `links!`"));
+            }
+            let source = fs::read_to_string(root().join("docs").join(target)).unwrap_or_default();
+            if !source.contains(item.rsplit("::").next().unwrap()) {
+                faults.push(format!("{target} does not have {item}"));
+            }
+        } else if label != target {
+            faults.push(format!("[{label}] is not its target"));
+        }
+    }
+    faults
+}
+
+/// Rustdoc checks the links to modules and items. It would pass over a link to a file.
+#[test]
+fn rustdoc_includes_each_page_behind_its_links() {
+    let library = Vec::from_iter(files().into_iter().filter(File::is_library));
+    let mut complaints = Vec::new();
+    for page in pages_in_rustdoc() {
+        let inclusion = format!("/{}\"))]", page.path);
+        let found = library.iter().find_map(|file| file.text.split_once(&inclusion));
+        let (before, after) = found.unwrap_or_else(|| panic!("no module includes {}", page.path));
+
+        let attributes = before.rsplit("\n\n").next().unwrap();
+        let mut items = Vec::new();
+        if let Some((_, arguments)) = attributes.split_once("links!(") {
+            let arguments = arguments.split(')').next().unwrap().split(',');
+            items.extend(arguments.map(str::trim).filter(|item| !item.is_empty()));
+        } else {
+            // The crate's own attributes cannot call its macro.
+            assert!(attributes.contains("\"links.md\""), "{} has no `links!`", page.path);
+        }
+
+        let mut faults = faults_of_links(&page.text, &items);
+        for label in Rendered::of(&page.text).labels {
+            if label.ends_with(".svg") && !after.split("\n\n").next().unwrap().contains(&label) {
+                faults.push(format!("{label} is not included behind the page"));
+            }
+        }
+        complaints.extend(faults.iter().map(|fault| format!("{}: {fault}", page.path)));
+    }
+    assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
+}
+
+#[test]
+fn each_kind_of_fault_in_a_link_is_found() {
+    let cases = [
+        ("[text](c.md)", "needs a link by reference"),
+        ("``Engine``", "make no link"),
+        ("[`Cut`] [`cut`]\n\n[`Cut`]: ../src/lib.rs", "in another case"),
+        ("Text.", "of `links!` is not used"),
+        ("[c.md]: c.md", "[c.md] is not used"),
+        ("[`Seq`]: ../src/lib.rs", "is not in `links!`"),
+        ("[`Engine`]: ../LICENSE-MIT", "does not have"),
+        ("[c.md]: sp.md", "is not its target"),
+    ];
+    for (text, fault) in cases {
+        let found = faults_of_links(text, &["Engine"]);
+        assert!(found.iter().any(|found| found.contains(fault)), "{text:?} has {found:?}");
+    }
+}
+
+/// Returns where rustdoc shows the page or the file of a label.
+fn target_in_rustdoc(label: &str) -> String {
+    let Some((page, anchor)) = label.split_once(".md").filter(|_| !label.contains('/')) else {
+        return "mod@crate::manual#links".to_owned();
+    };
+    match page {
+        "features" => "crate#features".to_owned(),
+        "supervise" | "journal" | "cluster" | "node" | "object" | "sp" => {
+            format!("mod@crate::{page}{anchor}")
+        }
+        "README" => format!("mod@crate::manual{anchor}"),
+        "engine" => format!("mod@crate::manual::how_it_works{anchor}"),
+        "events" => format!("mod@crate::manual::own_events{anchor}"),
+        _ => format!("mod@crate::manual::{page}{anchor}"),
+    }
+}
+
+#[test]
+fn rustdoc_has_a_definition_for_each_link_to_a_file() {
+    let mut defined = Rendered::of(&File::read("src/links.md").text).definitions;
+    let labels = pages_in_rustdoc().flat_map(|page| Rendered::of(&page.text).labels);
+    for label in BTreeSet::from_iter(labels.filter(|label| !label.starts_with('`'))) {
+        let target = defined.remove(&label).unwrap_or_default();
+        if label.ends_with(".svg") {
+            assert!(target.starts_with("data:"), "src/links.md has no note for {label}");
+        } else {
+            assert_eq!(target, target_in_rustdoc(&label), "[{label}] in src/links.md");
+        }
+    }
+    assert!(defined.is_empty(), "no page uses these of src/links.md: {defined:?}");
 }
 
 /// Rustdoc does not check the anchor of a link such as `crate::embedding#drives`.
