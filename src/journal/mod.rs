@@ -4,7 +4,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `entry`, `error`, `refusal`, `stats` | what users are told |
+//! | `entry`, `error/`, `stats` | what users are told |
 //! | `raw`, `timers` | the codec for bytes; deadlines as plain data |
 //! | `files/` | the format, the calls of the disk, recovery, snapshots and checks |
 //! | `time`, `threads` | the time of the records; starting a thread |
@@ -32,7 +32,6 @@ mod files;
 mod handle;
 mod raw;
 mod reader;
-mod refusal;
 mod running;
 mod shared;
 mod stats;
@@ -46,7 +45,7 @@ mod writer;
 pub use async_reader::AsyncReader;
 pub use builder::Builder;
 pub use entry::{Entry, RECORD_BYTES_MAX, Record, Schema};
-pub use error::Error;
+pub use error::{Error, Refusal};
 pub use files::{
     Copied, Cut, Repair, Report, SegmentReport, check, copy, cut, latest_snapshot, prune,
 };
@@ -55,11 +54,10 @@ pub use files::{Disk, DiskFile, Folder};
 pub use handle::Journal;
 pub use raw::Raw;
 pub use reader::Reader;
-pub use refusal::Refusal;
 pub use stats::{Role, Stats};
 #[cfg(feature = "jetstream")]
 #[doc(hidden)] // for tests
-pub use stream::servers;
+pub use stream::backend;
 #[cfg(feature = "jetstream")]
 #[cfg_attr(docsrs, doc(cfg(feature = "jetstream")))]
 pub use stream::{Mirror, ServerStatus, Stream, StreamStatus};

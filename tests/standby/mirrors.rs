@@ -1,7 +1,7 @@
 //! What a mirror does with folders and streams that were pruned, restored, damaged or mixed up.
 
 use mainspring::Seq;
-use mainspring::journal::servers::Label;
+use mainspring::journal::backend::Label;
 use mainspring::journal::{Error, Raw, Refusal, Stream};
 
 use crate::decoding::message::{Kind, StreamMessage};

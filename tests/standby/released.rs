@@ -5,7 +5,7 @@
 //! that writer's file. Never write these files again.
 
 use bytes::Bytes;
-use mainspring::journal::servers::Label;
+use mainspring::journal::backend::Label;
 use mainspring::journal::{Error, Mirror, Postcard, Refusal};
 
 use crate::decoding::check_bytes;
@@ -96,4 +96,3 @@ fn no_spoilt_message_causes_a_panic_or_damages_a_folder() {
         assert!(crate::support::check(&machine.disk).damage.is_empty());
     }
 }
-

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use mainspring::journal::Refusal;
-use mainspring::journal::servers::{
+use mainspring::journal::backend::{
     Attempt, Connection, Failure, Info, Label, Lookup, PULL_TIME, Servers,
 };
 use parking_lot::{Condvar, Mutex, MutexGuard};

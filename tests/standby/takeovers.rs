@@ -109,7 +109,7 @@ fn a_writer_whose_disk_hangs_loses_its_lease() {
     a.disk.stall(true);
     let seq = writer.sender.send_stamped(message(1)).unwrap();
     let has_block = |it: &crate::simulation::Stored| {
-        it.messages[&it.last()].0 == mainspring::journal::servers::Label::Data
+        it.messages[&it.last()].0 == mainspring::journal::backend::Label::Data
     };
     world.wait_until(has_block);
     let waited = writer.journal.wait_for_timeout(seq, 3 * SHORT);

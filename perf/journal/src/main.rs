@@ -2,9 +2,18 @@
 //! The second is how many threads compute beside each run, none by default.
 //!
 //! The files are in `target`, or in the folder `PERF_DISK`. That has to be a real disk: in memory, a sync is free.
-//! [`logs`] has the contenders. They take turns, each with a new folder, and each round passes over all trials.
+//! The contenders take turns, each with a new folder, and each round passes over all rows. `PERF_ROWS=TEXT` keeps only
+//! the rows with this text. Those of [`jetstream`] need a server, and those of [`earlier`] the history of the clone.
 
+mod earlier;
+mod jetstream;
 mod logs;
+#[path = "../../../tests/support/nats.rs"]
+mod nats;
+mod peers;
+mod plain;
+#[path = "../../../tests/support/ports.rs"]
+mod ports;
 
 use std::error::Error;
 use std::fs::{self, File};
@@ -14,17 +23,21 @@ use std::time::Duration;
 
 use gauge::{Better, Measure, Probe, Sample, Tally};
 
-use logs::{Bare, Log, Okaywal, Ours, OursTyped, RaftEngine};
+use logs::{Log, Ours, OursTyped};
+use peers::{Bare, Okaywal, RaftEngine};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
+const LOCK: &str = include_str!("../../Cargo.lock");
 const USAGE: &str = "usage: cargo perf journal [ROUNDS] [--busy THREADS]";
 
 const METHOD: &str = "Each contender syncs each batch to the same disk. Our messages are arrays, unless a row names \
     another type; the struct has six fields, and stands beside 64 bytes. In a stream, ours is timed from `send` to a \
     reader's `recv`, with the default capacity; a peer writes 1,024 records at a time, and reads nothing. One record \
     is timed from `send_stamped` until `wait_for` returns, as a median of 300. Reading opens the log for writing, and \
-    reads 16 or 32 MiB from the page cache; a peer has an entry for each record.";
+    reads 16 or 32 MiB from the page cache; a peer has an entry for each record. JetStream is three servers on \
+    loopback, which share the cores and the disk, and sync always. Its records have 64 bytes; as separate messages, \
+    1,024 are in flight. A mirror fills an empty folder, and the bare consumer stores nothing.";
 
 /// The bytes of the records of one stream. They fit into the first file of each log.
 const STREAM_BYTES: usize = 32 << 20;
@@ -79,20 +92,20 @@ impl Trial {
         Self { what, kind, size, ours, peers }
     }
 
-    fn measure(&self) -> Measure<'static> {
+    fn row(&self) -> Row<'_> {
         let better = if matches!(self.kind, Kind::Single) { Better::Less } else { Better::More };
-        Measure { what: self.what, better }
+        let row = Row::new(self.what, better, |folder| self.run(self.ours, folder));
+        self.peers
+            .iter()
+            .fold(row, |row, (name, log)| row.beside(name, |folder| self.run(*log, folder)))
     }
 
     fn run(&self, log: &dyn Log, folder: &Path) -> Result<f64> {
         let count = STREAM_BYTES / self.size.max(128);
-        let rate = |time: Duration| count as f64 / time.as_secs_f64();
+        let rate = |time| rate(count, time);
         match self.kind {
             Kind::Stream => log.stream(folder, self.size, count).map(rate),
-            Kind::Single => {
-                let times = log.one_by_one(folder, self.size, SINGLE_RECORDS)?;
-                Ok(gauge::median(times.iter().map(|time| time.as_secs_f64() * 1e6)))
-            }
+            Kind::Single => log.one_by_one(folder, self.size, SINGLE_RECORDS).map(median_micros),
             Kind::Read => {
                 log.stream(folder, self.size, count)?;
                 log.read(folder, count).map(rate)
@@ -101,7 +114,39 @@ impl Trial {
     }
 }
 
+fn rate(count: usize, time: Duration) -> f64 {
+    count as f64 / time.as_secs_f64()
+}
+
+fn median_micros(times: Vec<Duration>) -> f64 {
+    gauge::median(times.into_iter().map(|time| time.as_secs_f64() * 1e6))
+}
+
+/// One run in an empty folder.
+type Run<'a> = Box<dyn Fn(&Path) -> Result<f64> + 'a>;
+
+/// A measure with its contenders.
+struct Row<'a> {
+    measure: Measure<'static>,
+    contenders: Vec<(&'static str, Run<'a>)>,
+}
+
+impl<'a> Row<'a> {
+    fn new(what: &'static str, better: Better, ours: impl Fn(&Path) -> Result<f64> + 'a) -> Self {
+        Self { measure: Measure { what, better }, contenders: Vec::new() }
+            .beside("mainspring", ours)
+    }
+
+    fn beside(mut self, name: &'static str, run: impl Fn(&Path) -> Result<f64> + 'a) -> Self {
+        self.contenders.push((name, Box::new(run)));
+        self
+    }
+}
+
 fn main() -> Result {
+    if std::env::args().nth(1).is_some_and(|it| it == "--plain") {
+        return plain::main();
+    }
     let rounds = match std::env::args().nth(1).map(|it| it.parse()) {
         None => 15,
         Some(Ok(rounds @ 1..=1000)) => rounds,
@@ -115,23 +160,38 @@ fn main() -> Result {
     let disk = std::env::var_os("PERF_DISK").map_or_else(|| "target".into(), PathBuf::from);
     fs::create_dir_all(&disk)?;
 
+    let servers = nats::program().map(|_| jetstream::Servers::start(&disk)).transpose()?;
+    let mut rows = Vec::from_iter(TRIALS.iter().map(Trial::row));
+    match earlier::rows() {
+        Ok(more) => rows.extend(more),
+        Err(error) => eprintln!("SKIPPED: the rows beside the earlier source ({error})"),
+    }
+    match &servers {
+        Some(servers) => rows.extend(servers.rows()?),
+        None => eprintln!("SKIPPED: the rows of JetStream ({})", nats::LACK),
+    }
+    let wanted = std::env::var("PERF_ROWS").unwrap_or_default();
+    rows.retain(|row| row.measure.what.contains(&wanted));
+
     let mut tally = match computing {
         0 => Tally::new("journal", METHOD.into())?,
         _ => Tally::new("journal-busy", format!("{METHOD} Threads that compute: {computing}."))?,
     };
     for peer in ["okaywal", "raft-engine"] {
-        tally.version(peer, gauge::locked_version(include_str!("../Cargo.lock"), peer));
+        tally.version(peer, gauge::locked_version(LOCK, peer));
+    }
+    if let Some(servers) = &servers {
+        tally.version("nats-server", Some(servers.version()?));
     }
     let mut probe = Probe::default();
     while let Some(round) = tally.next_round(rounds) {
-        for trial in TRIALS {
-            let contenders = [&[("mainspring", trial.ours)], trial.peers].concat();
+        for Row { measure, contenders } in &rows {
             for index in gauge::in_turn(round, contenders.len()) {
-                let (name, log) = contenders[index];
+                let (name, run) = &contenders[index];
                 let folder = tempfile::tempdir_in(&disk)?;
-                let run = || trial.run(log, folder.path());
+                let run = || run(folder.path());
                 let (value, line_ns) = probe.around(|| gauge::beside_computing(computing, run));
-                tally.add(trial.measure(), name, Sample { value: value?, line_ns: Some(line_ns) });
+                tally.add(*measure, name, Sample { value: value?, line_ns: Some(line_ns) });
 
                 // The next contender must not pay for the deletion.
                 folder.close()?;

@@ -13,7 +13,7 @@ use crate::command::values::number;
 
 /// Create a stream of NATS JetStream, and upload a closed journal into it, for mirrors and standbys.
 ///
-/// The servers need version 2.15 or later, and `sync_interval: always`. The folder is a copy of the stream from then on.
+/// The servers need version 2.15 or later, and `sync_interval: always`. The folder becomes a copy of the stream.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {

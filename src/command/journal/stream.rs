@@ -1,6 +1,6 @@
 //! What the subcommands for a stream share: their options, and the wait for a mirror.
 //!
-//! A URL stays text until the library reads it. The parser of the arguments would repeat a wrong one, with its password.
+//! A URL stays text until the library reads it. The argument parser would repeat a wrong one, with its password.
 
 use std::env;
 use std::fs::File;

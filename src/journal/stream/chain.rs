@@ -16,9 +16,9 @@
 
 use bytes::Bytes;
 
+use super::backend::{Attempt, Failure, Label, Lookup};
 use super::link::Link;
 use super::message::{Kind, Piece, StreamMessage};
-use super::servers::{Attempt, Failure, Label, Lookup};
 use crate::engine::now;
 use crate::journal::error::{Error, Result};
 use crate::journal::files::mirrored::Tip;

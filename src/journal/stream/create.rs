@@ -6,16 +6,15 @@
 
 use std::path::Path;
 
+use super::backend::{Attempt, Lookup};
 use super::chain::{Chain, split};
 use super::link::Link;
 use super::message::{ENDLESS, StreamMessage};
-use super::servers::{Attempt, Lookup};
 use super::settings::Stream;
 use crate::Seq;
-use crate::journal::error::{Error, Result};
+use crate::journal::error::{Error, Refusal, Result};
 use crate::journal::files::Folder;
 use crate::journal::files::mirrored::{Bookmark, Replica, Tip, random};
-use crate::journal::refusal::Refusal;
 
 impl Stream {
     /// Creates the stream on so many servers, and uploads a closed journal. Returns the number of its last record.

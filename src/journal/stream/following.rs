@@ -13,20 +13,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use super::backend::{Attempt, Info, PULL_TIME};
 use super::chain::Chain;
 use super::claim::{BOOKMARK_EVERY, Claim};
 use super::lease::Silence;
 use super::link::{Link, RETRY_PAUSE};
 use super::message::{Assembly, ENDLESS, Invalid, Kind, StreamMessage};
-use super::servers::{Attempt, Info, PULL_TIME};
 use super::settings::Stream;
 use crate::Seq;
 use crate::base::log;
 use crate::engine::now;
-use crate::journal::error::{Error, Result};
+use crate::journal::error::{Error, Refusal, Result};
 use crate::journal::files::Folder;
 use crate::journal::files::mirrored::{Handover, Replica, Tip, random};
-use crate::journal::refusal::Refusal;
 use crate::journal::shared::Shared;
 use crate::journal::stats::Stats;
 

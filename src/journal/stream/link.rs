@@ -9,12 +9,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::servers::{Attempt, Connection, Failure, Info, Label};
+use super::backend::{Attempt, Connection, Failure, Info, Label};
 use super::settings::Stream;
 use crate::base::log;
 use crate::engine::now;
-use crate::journal::error::Result;
-use crate::journal::refusal::Refusal;
+use crate::journal::error::{Refusal, Result};
 use crate::journal::stats::Stats;
 
 const TIMEOUT: Duration = Duration::from_secs(1);

@@ -5,10 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::backend::Servers;
 use super::nats::Cluster;
-use super::servers::Servers;
-use crate::journal::error::{Error, Result};
-use crate::journal::refusal::Refusal;
+use crate::journal::error::{Error, Refusal, Result};
 
 const LEASE_MIN: Duration = Duration::from_millis(100);
 const LEASE_MAX: Duration = Duration::from_secs(86_400);
@@ -37,7 +36,7 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// Names a stream by a URL: `nats://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]...]/NAME`, or the same with `tls://`.
+    /// Names a stream by a URL: `nats://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]...]/NAME`, or with `tls://`.
     ///
     /// List each server, since no other one is tried. The port is 4222 by default. The name has up to 128 letters,
     /// digits, `-` and `_`.

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::backend::{Label, Lookup, ServerStatus};
 use super::link::Link;
 use super::message::{Invalid, StreamMessage};
-use super::servers::{Label, Lookup, ServerStatus};
 use super::settings::Stream;
-use crate::journal::error::Result;
-use crate::journal::refusal::Refusal;
+use crate::journal::error::{Refusal, Result};
 
 /// The state of a stream, from [`Stream::status`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

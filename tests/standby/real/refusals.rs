@@ -91,7 +91,10 @@ fn tls_and_a_login_work_and_each_wrong_part_is_named() {
         fs::write(&key, made.signing_key.serialize_pem()).unwrap();
         (certificate, key)
     });
-    let user = |name, subjects: &[&str]| json!({"user": name, "password": "p@ss", "permissions": {"publish": subjects, "subscribe": "_INBOX.>"}});
+    let user = |name, subjects: &[&str]| {
+        let permissions = json!({"publish": subjects, "subscribe": "_INBOX.>"});
+        json!({"user": name, "password": "p@ss", "permissions": permissions})
+    };
     let users = json!([
         user("writer", &["$JS.API.>", "mainspring.quotes.>"]),
         user("reader", &["$JS.API.>"])

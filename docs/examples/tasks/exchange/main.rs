@@ -13,7 +13,7 @@
 //! same loop, and so are the follower and the test that replays a day. Clients are served only after the recovery.
 //! Ctrl-C closes the journal: the matcher then applies and answers all that was stored, and saves a snapshot.
 //!
-//! With `--features jetstream`, several processes can share one journal: `standby` has that start, and `failover` shows it.
+//! With `--features jetstream`, a second process can take over. `standby` has its start, and `failover` shows it.
 
 #![expect(clippy::print_stdout, reason = "an example")]
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::journal::refusal::Refusal;
-use crate::journal::stream::servers::{Attempt, Failure, Info, Label, PIECE_BYTES, ServerStatus};
+use crate::journal::error::Refusal;
+use crate::journal::stream::backend::{Attempt, Failure, Info, Label, PIECE_BYTES, ServerStatus};
 
 /// The largest message, with its frame and its headers.
 pub(super) const MESSAGE_BYTES_MAX: usize = PIECE_BYTES + 1024;

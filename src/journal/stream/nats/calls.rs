@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::api::{self, code};
 use super::session::{Session, transient, within};
 use crate::journal::files::mirrored::random;
-use crate::journal::stream::servers::{Attempt, Connection, Info, Label, Lookup, PULL_TIME};
+use crate::journal::stream::backend::{Attempt, Connection, Info, Label, Lookup, PULL_TIME};
 
 const PULL_BYTES: usize = 4 << 20;
 /// The servers remove a consumer that gets no pull for so long.

@@ -16,8 +16,8 @@ use super::calls::Calls;
 use super::session::Session;
 use crate::base::tls;
 use crate::engine::now;
-use crate::journal::refusal::Refusal;
-use crate::journal::stream::servers::{Attempt, Connection, Failure, Servers};
+use crate::journal::error::Refusal;
+use crate::journal::stream::backend::{Attempt, Connection, Failure, Servers};
 
 const NAME_BYTES_MAX: usize = 128;
 

@@ -13,8 +13,8 @@ use async_nats::{
 use tokio::runtime::{self, Handle, Runtime};
 use tokio::sync::mpsc;
 
-use crate::journal::refusal::Refusal;
-use crate::journal::stream::servers::{Attempt, Failure};
+use crate::journal::error::Refusal;
+use crate::journal::stream::backend::{Attempt, Failure};
 
 pub(super) fn transient(cause: impl ToString) -> Failure {
     Failure::Transient(cause.to_string())

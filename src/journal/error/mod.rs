@@ -1,4 +1,6 @@
-//! The errors of a journal.
+//! The errors of a journal. `refusal` has the reasons for which a stream cannot be used.
+
+mod refusal;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -7,8 +9,9 @@ use std::{error, fmt, io};
 use rustix::io::Errno;
 
 use super::entry::{RECORD_BYTES_MAX, Schema};
-use super::refusal::Refusal;
 use crate::{Seq, StageEnded};
+
+pub use refusal::Refusal;
 
 pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
 

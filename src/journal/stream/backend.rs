@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Serialize;
 
-use crate::journal::refusal::Refusal;
+use crate::journal::error::Refusal;
 
 /// A server takes messages of 1 MiB by default.
 pub(super) const PIECE_BYTES: usize = 512 << 10;
