@@ -42,7 +42,7 @@ jobs:
           cargo install --locked cargo-deny --version '~0.19'
       - run: .ci/run
       - name: Run the long checks that take minutes
-        run: .ci/long --verbose features targets package c browser benches perf large-cluster asan user-model
+        run: .ci/long --verbose features targets package c browser benches perf large-cluster optimised asan user-model
 
   releases:
     strategy:

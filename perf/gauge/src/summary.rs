@@ -39,6 +39,8 @@ pub(crate) const JOURNAL: Summary = &[
     ("journal", row("stream of 64 bytes, records/s",     "raft-engine",         "a stream of records of 64 bytes")),
     ("journal", row("one record of 64 bytes, µs",        "okaywal",             "one record, until it is on disk")),
     ("journal", row("open and read 64 bytes, records/s", "raft-engine",         "opening and reading")),
+    ("journal", row("JetStream: stream, records/s",      "a plain journal",     "a stream of records, in JetStream")),
+    ("journal", row("JetStream: one record, µs",         "a plain journal",     "one record, in JetStream")),
 ];
 
 #[rustfmt::skip]

@@ -72,7 +72,7 @@ fn run(out: &mut impl Write) -> Result<(), Box<dyn Error>> {
     let mut tally = Tally::new("services", method)?;
     tally.version("NATS", nats_server::version());
     let lock = include_str!("../../../Cargo.lock");
-    tally.version("async-nats", gauge::locked_version(lock, "async-nats"));
+    tally.version("async-nats", gauge::dependency_version(lock, "brokers", "async-nats"));
 
     let ends = &Ends::start()?;
     let server = nats_server::Server::start()?;
