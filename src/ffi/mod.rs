@@ -10,7 +10,7 @@
 //! | `arguments` | texts, bytes, settings and buffers of the caller |
 //! | `waiter` | waits: their limits, their ends, and event loops |
 //! | `pending` | a result that takes time |
-//! | `payload`, `sender`, `receiver` | a message; the two ends of channels and topics |
+//! | `payload`, `sender`, `receiver` | a message; the two handles of channels and topics |
 //! | `engine`, `node` | channels and the clock; topics and pools |
 //! | `service` | asks, servers and requests |
 //! | `descriptor`, `state` | the values of objects |

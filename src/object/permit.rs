@@ -23,7 +23,7 @@ pub(super) struct Quorum {
 }
 
 impl Quorum {
-    /// What nodes compare.
+    /// What nodes compare. The hashed bytes are part of the wire, and must not change.
     pub(super) fn digest(&self) -> u64 {
         let mut hasher = fnv::FnvHasher::default();
         hasher.write(&self.lease.as_nanos().to_le_bytes());

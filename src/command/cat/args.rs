@@ -69,7 +69,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NAME")]
     pub(super) socket_name: Option<String>,
     /// Send the data N times and end. Without data, and for a --pair or --bus that prints, also
-    /// receive N messages
+    /// receive N messages. A --req waits for each reply
     #[arg(short = 'C', long, value_name = "N", value_parser = number(1_u64..))]
     pub(super) count: Option<u64>,
 

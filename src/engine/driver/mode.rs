@@ -55,6 +55,18 @@ use std::sync::Arc;
 /// But it needs a pass while claimed numbers of its shard are not handed out yet. It always needs one at a receiver
 /// that has a prepared notice, is in a follower's group, or has more than 64 outboxes. In the other drives, senders
 /// count towards these 64.
+///
+/// # Which call runs your code
+///
+/// The engine holds no lock while it runs this code. Keep wakers short: they delay a call of any thread.
+///
+/// | code | runs in |
+/// |---|---|
+/// | a waker's `wake`, `clone` and `drop` | any call that runs a pass, claims a sequence number or frees a slot |
+/// | the hook of [`Drive::manual`] | any call that would run a pass with another drive |
+/// | the destructor of a message | the drop of a receiver or of a lane's last owner; a broadcaster's `send` |
+/// | the clone of a broadcast message, the closure of a batch | the receiver's call |
+/// | the callback of a mark | any call that runs a pass or submits a mark |
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub enum Drive {
