@@ -1,10 +1,13 @@
 //! A process is killed at each call of its disk, or the call fails. Then the power may fail, too.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use mainspring::Seq;
 use mainspring::journal::{Error, Raw};
 
 use crate::disk::{Fault, Simulated};
-use crate::machine::{Machine, machines, orders, serve};
+use crate::machine::{Machine, machines, orders, serve, within};
 use crate::simulation::World;
 use crate::support::{SCHEMA, assert_fails, check, drain, messages};
 
@@ -88,5 +91,32 @@ fn a_block_that_the_stream_has_counts_although_its_writer_dies() {
         assert!(book == orders(confirmed) || book == orders(confirmed + 1));
         late_blocks += book.len() - confirmed;
         assert_eq!(Machine::with(&world, a.disk.after_power_loss(call as u64)).book(), book);
+    }
+}
+
+#[test]
+fn a_mirror_waits_for_a_descriptor_at_any_step() {
+    let (world, [a, b]) = machines();
+    b.book();
+    serve(&mut a.writer().unwrap(), &mut 0, 9).unwrap();
+    for call in 0.. {
+        let machine = Machine::with(&world, b.disk.fork(0));
+        let disk = machine.disk.clone();
+        let plant = move || {
+            let mut state = disk.state();
+            state.meddling =
+                Some((state.calls.len() + call, Arc::new(|it| it.lacks_descriptors = true)));
+        };
+        machine.route.state.lock().meddling = Some((0, Box::new(plant)));
+        let mirror = machine.disk.folder().mirror(&machine.stream()).unwrap();
+        while within(Duration::from_millis(1), mirror.caught_up()).is_none() {
+            let mut state = machine.disk.state();
+            state.lacks_descriptors &= state.pause_max.is_zero();
+        }
+        mirror.close().unwrap();
+        assert_eq!(machine.files(), a.files());
+        if machine.disk.state().meddling.is_some() {
+            return assert!(call > 50);
+        }
     }
 }

@@ -184,6 +184,10 @@ fn a_backup_becomes_a_copy_unless_it_has_another_history_or_journal() {
     assert_fails!(refusal_of(&c), Error::Diverged { .. });
     let foreign = Machine::with(&world, closed_journal(4));
     assert_fails!(refusal_of(&foreign), Error::Stream { reason: Refusal::ForeignFolder(_), .. });
+
+    save_and_prune(&a.writer().unwrap(), &messages(1..=7)).unwrap();
+    let old = Machine::with(&world, backup);
+    assert_fails!(refusal_of(&old), Error::Stream { reason: Refusal::OldFolder(_), .. });
 }
 
 #[test]
@@ -219,6 +223,10 @@ fn only_the_stream_changes_a_mirrored_folder_until_its_file_is_deleted() {
         a.disk.put("stream", content);
         Running::on(&a.disk).store_all([3]);
     }
+    assert_fails!(
+        Machine::with(&World::default(), a.disk.clone()).create(),
+        Error::Io { action: "replace", .. }
+    );
 }
 
 #[test]
@@ -257,5 +265,20 @@ fn no_text_of_a_stream_shows_its_password() {
         let error = Stream::at(&format!("nats://user:secret{rest}")).unwrap_err();
         assert!(!format!("{error} {error:?}").contains("secret"));
         assert!(matches!(error, Error::Stream { reason: Refusal::Url(_), .. }));
+    }
+}
+
+#[test]
+fn a_mirror_can_begin_at_any_point_of_a_purge() {
+    let (world, [a, b]) = machines();
+    let (mut writer, mut confirmed) = (a.writer().unwrap(), 0);
+    serve(&mut writer, &mut confirmed, 6).unwrap();
+    b.book();
+    serve(&mut writer, &mut confirmed, 16).unwrap();
+    let all = world.lock().purged;
+    for purged in 0..all {
+        world.lock().purged = purged;
+        assert_eq!(Machine::new(&world).book(), orders(16));
+        assert_eq!(Machine::with(&world, b.disk.fork(0)).book(), orders(16));
     }
 }

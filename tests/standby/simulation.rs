@@ -145,6 +145,8 @@ pub(crate) struct RouteState {
     /// With this, one call in ten fails.
     pub(crate) chance: Option<fastrand::Rng>,
     pub(crate) is_cut: bool,
+    /// The address of a server that refuses the login.
+    pub(crate) refusing: Option<usize>,
     /// A call with a shorter timeout gets no answer.
     pub(crate) transfer_time: Duration,
     pub(crate) clock: Duration,
@@ -182,7 +184,10 @@ impl Servers for Route {
         3
     }
 
-    fn connect(&self, _: usize, _: Duration) -> Attempt<Box<dyn Connection>> {
+    fn connect(&self, address: usize, _: Duration) -> Attempt<Box<dyn Connection>> {
+        if self.state.lock().refusing == Some(address) {
+            return Err(Failure::Refused(Refusal::Login));
+        }
         Ok(Box::new(Simulated { route: self.clone(), next: 0, deposed_calls: 0 }))
     }
 

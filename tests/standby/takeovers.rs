@@ -242,3 +242,17 @@ fn the_shape_travels_with_the_segments_and_binds_only_with_a_record() {
         );
     }
 }
+
+#[test]
+fn one_server_that_refuses_ends_no_writer_while_the_others_elect() {
+    let (_, [a]) = machines();
+    let mut writer = a.writer().unwrap();
+    {
+        let (state, mut route) = (a.route.state.clone(), a.route.state.lock());
+        (route.refusing, route.is_cut) = (Some(1), true);
+        route.meddling = Some((route.calls + 100, Box::new(move || state.lock().is_cut = false)));
+    }
+    writer.store_all([1]);
+    a.route.state.lock().is_cut = true;
+    assert_fails!(writer.store(message(2)), Error::Unreachable { cause, .. } if cause.contains("login"));
+}

@@ -56,6 +56,10 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
     let printed = if args.json { print_line(&report.object()) } else { report.print() };
 
     report.faults.iter().for_each(|fault| say(format_args!("fault: {fault}")));
+    let unchecked = report.status.servers.iter().filter(|it| !report.syncs.contains_key(&it.name));
+    for server in unchecked.filter(|_| !args.monitor.is_empty()) {
+        say(format_args!("warning: --monitor has not checked the server {:?}", server.name));
+    }
     match report.faults.len() {
         0 => printed.map_err(Error::Output),
         faults => Err(Error::Unhealthy(faults)),

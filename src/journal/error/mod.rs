@@ -37,7 +37,8 @@ pub enum Error {
         /// The file or the folder that needed the space.
         file: PathBuf,
     },
-    /// Another writer has the journal open, in this process or in another one.
+    /// Another writer has the journal open, in this process or in another one. With a stream, that can be a standby
+    /// that has taken over since the close.
     InUse {
         /// The journal's folder.
         folder: PathBuf,

@@ -33,6 +33,8 @@ pub enum Refusal {
     Tls(String),
     /// This folder has another journal than the stream.
     ForeignFolder(PathBuf),
+    /// This folder was never a copy of the stream, and ends in the part that is pruned. So it cannot be compared.
+    OldFolder(PathBuf),
     /// A message has this version of the format, which this release does not know.
     Version(u8),
 }
@@ -67,18 +69,19 @@ impl fmt::Display for Refusal {
                 write!(f, "a server has version {version}; upgrade nats-server to 2.15 or later")
             }
             Self::Login => {
-                f.write_str("the servers refuse the login; check the user and the password")
+                f.write_str("the servers refuse the login; give the right user and password")
             }
             Self::Permission(cause) => {
                 write!(f, "the user lacks a permission ({cause}); grant it on the servers")
             }
             Self::Tls(cause) => write!(
                 f,
-                "TLS has failed ({cause}); check the root certificate, and the scheme and hosts of the URL"
+                "TLS has failed ({cause}); check the root certificate that you give, and the scheme and hosts of the URL"
             ),
             Self::ForeignFolder(folder) => {
                 write!(f, "{folder:?} has another journal; mirror the stream into an empty folder")
             }
+            Self::OldFolder(folder) => write!(f, "{folder:?} ends before the stream begins; mirror the stream into an empty folder"),
             Self::Version(version) => {
                 write!(f, "a message has version {version} of the format; upgrade this program")
             }

@@ -14,6 +14,8 @@
 //! - Believing a refusal. It can be due to our own earlier attempt, or come from a deposed leader.
 //! - A `Nats-Msg-Id` made of the index. A rival's other bytes are acknowledged as a duplicate.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use super::backend::{Attempt, Failure, Label, Lookup};
@@ -23,6 +25,9 @@ use crate::engine::now;
 use crate::journal::error::{Error, Result};
 use crate::journal::files::mirrored::Tip;
 use crate::journal::files::{Change, Folder};
+
+/// The largest piece gets two further seconds.
+const SLOW_BYTES_PER_MS: u64 = 256;
 
 /// The messages of one run. After an error, the caller appends nothing more: the last message may still arrive.
 pub(super) struct Chain {
@@ -101,9 +106,11 @@ impl Offer {
 
         self.is_sent = true;
         let Self { token, label, index, .. } = *self;
-        if link
-            .transfer(|it, timeout| it.publish(token, label, index, self.bytes.clone(), timeout))?
-        {
+        // Without this, the doubling of the timeout alone could use up the lease on a slow link.
+        let sending = Duration::from_millis(self.bytes.len() as u64 / SLOW_BYTES_PER_MS);
+        if link.transfer(|it, timeout| {
+            it.publish(token, label, index, self.bytes.clone(), timeout + sending)
+        })? {
             return Ok(Winner::Ours);
         }
         let winner = self.look(link)?;

@@ -22,6 +22,8 @@ use crate::journal::files::{Change, Folder, Upstream};
 use crate::journal::stats::Stats;
 use crate::journal::threads::spawn;
 
+/// The servers store no block during a purge, and need seconds for millions of messages.
+const PURGED_AT_ONCE: u64 = 10_000;
 const MARKS_PER_LEASE: u32 = 5;
 /// How often the file `stream` is replaced. A restart compares what has come since.
 pub(super) const BOOKMARK_EVERY: Duration = Duration::from_secs(3);
@@ -190,10 +192,13 @@ fn purge(link: &mut Link, token: u64, up_to: Seq) -> Attempt {
     let Some(after) = link.last_beginning(token, up_to.get())? else { return Ok(()) };
     let header =
         link.transfer(|it, timeout| it.get(Lookup::Last(token, Label::Segment(after)), timeout))?;
-    match header.as_deref().map(StreamMessage::decode) {
-        Some(Ok((header, _))) => {
-            link.transfer(|it, timeout| it.purge(token, header.index, timeout))
-        }
-        _ => Err(Failure::Transient("the header of a segment is not found".into())),
+    let Some(Ok((header, _))) = header.as_deref().map(StreamMessage::decode) else {
+        return Err(Failure::Transient("the header of a segment is not found".into()));
+    };
+    let mut first = link.info(token)?.first;
+    while first < header.index {
+        first = header.index.min(first + PURGED_AT_ONCE);
+        link.transfer(|it, timeout| it.purge(token, first, timeout))?;
     }
+    Ok(())
 }

@@ -18,7 +18,7 @@ use super::chain::Chain;
 use super::claim::{BOOKMARK_EVERY, Claim};
 use super::lease::Silence;
 use super::link::{Link, RETRY_PAUSE};
-use super::message::{Assembly, ENDLESS, Invalid, Kind, StreamMessage};
+use super::message::{Assembly, ENDLESS, Invalid, Kind, Piece, StreamMessage};
 use super::settings::Stream;
 use crate::Seq;
 use crate::base::log;
@@ -230,25 +230,17 @@ impl Following {
 
     fn apply(&mut self, message: &StreamMessage<'_>) -> Result {
         let Some(piece) = self.assembly.add(message) else { return Ok(()) };
-        let number = Seq::new(piece.number);
-        match piece.kind {
-            Kind::Mark => {}
-            Kind::Segment => {
-                self.replica.add_segment(piece.bytes).map_err(|error| match error {
-                    Error::OtherJournal { file } => {
-                        self.stream.refused(Refusal::ForeignFolder(file))
-                    }
-                    error => error,
-                })?;
-            }
-            Kind::Blocks => self.replica.add_blocks(number, piece.bytes)?,
-            Kind::Snapshot => {
-                self.replica.add_to_snapshot(number, piece.offset, piece.bytes)?;
-                if piece.is_last() {
-                    self.replica.finish_snapshot(number)?;
+        while let Err(error) = apply_piece(&mut self.replica, piece) {
+            let refused =
+                |reason: fn(_) -> _| Err(self.stream.refused(reason(self.folder.path().into())));
+            match error {
+                Error::OtherJournal { .. } => return refused(Refusal::ForeignFolder),
+                Error::Pruned { .. } => return refused(Refusal::OldFolder),
+                _ if error.lacks_descriptors() && !self.control.lock().is_closed => {
+                    self.folder.pause(RETRY_PAUSE)
                 }
+                _ => return Err(error),
             }
-            Kind::Prune => self.replica.prune(number)?,
         }
         if self.assembly.is_empty() {
             self.replica.drop_snapshot();
@@ -342,5 +334,20 @@ impl Following {
             }
             Err(error) => Err(error),
         }
+    }
+}
+
+/// After a lack of descriptors, the call can be repeated.
+fn apply_piece(replica: &mut Replica, piece: Piece<'_>) -> Result {
+    let number = Seq::new(piece.number);
+    match piece.kind {
+        Kind::Mark => Ok(()),
+        Kind::Segment => replica.add_segment(piece.bytes),
+        Kind::Blocks => replica.add_blocks(number, piece.bytes),
+        Kind::Snapshot => {
+            replica.add_to_snapshot(number, piece.offset, piece.bytes)?;
+            if piece.is_last() { replica.finish_snapshot(number) } else { Ok(()) }
+        }
+        Kind::Prune => replica.prune(number),
     }
 }

@@ -4,6 +4,7 @@
 //! doubles after each round of the addresses, for slow links. Only connects and transfers count for that. A question
 //! that an election leaves unanswered does not, or the writer would be slow to find the new leader.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -111,7 +112,7 @@ impl Link {
         Ok(usable.max())
     }
 
-    /// Repeats an attempt until it succeeds, the servers agree on a refusal, or the patience is over.
+    /// Repeats an attempt until it succeeds, most servers refuse it, or the patience is over.
     pub(super) fn retry<R>(
         &mut self,
         mut attempt: impl FnMut(&mut Self) -> Attempt<R>,
@@ -146,8 +147,8 @@ struct Failures {
     count: usize,
     /// The time of the first one. A process that was frozen in its first attempt still has its whole patience.
     since: Option<Duration>,
-    /// The count and the time at the first refusal.
-    refused: Option<(usize, Duration)>,
+    /// The addresses whose last attempt was refused, each with the reason, and since when it refuses.
+    refusals: BTreeMap<usize, (Refusal, Duration)>,
 }
 
 impl Failures {
@@ -155,24 +156,34 @@ impl Failures {
     fn add(&mut self, failure: Failure, stream: &Stream, now: Duration) -> Result {
         let round = stream.servers().addresses();
         self.count += 1;
-        let mut is_final =
-            now - *self.since.get_or_insert(now) >= stream.patience && self.count >= round;
-        let error = match failure {
-            Failure::Timeout => stream.unreachable("no answer has come".into()),
-            Failure::Transient(cause) => stream.unreachable(cause),
-            // One server alone may be wrongly set, or may just have started.
+        let refused_since =
+            self.refusals.remove(&(self.count % round)).map_or(now, |(_, since)| since);
+        let cause = match failure {
+            Failure::Timeout => "no answer has come".into(),
+            Failure::Transient(cause) => cause,
             Failure::Refused(reason) => {
-                let (count, since) = *self.refused.get_or_insert((self.count, now));
-                is_final |= self.count - count >= round && now - since >= TIMEOUT;
-                stream.refused(reason)
+                self.refusals.insert(self.count % round, (reason.clone(), refused_since));
+                reason.to_string()
             }
         };
-
         if self.count == 1 {
-            log!(WARN, cause = error; "a request to the stream has failed");
+            log!(WARN, stream = stream, cause = cause; "a request to the stream has failed");
         } else {
-            log!(DEBUG, cause = error; "a request to the stream has failed again");
+            log!(DEBUG, stream = stream, cause = cause; "a request to the stream has failed again");
         }
-        if is_final { Err(error) } else { Ok(()) }
+
+        // One server alone may be wrongly set while the others elect. One that has just started may lack the stream.
+        let is_over =
+            now - *self.since.get_or_insert(now) >= stream.patience && self.count >= round;
+        let has_lasted = now - refused_since >= TIMEOUT;
+        let is_majority = 2 * self.refusals.len() > round;
+        match self.refusals.values().next() {
+            Some((reason, _)) if is_majority && (has_lasted || is_over) => {
+                Err(stream.refused(reason.clone()))
+            }
+            Some((reason, _)) if is_over => Err(stream.unreachable(reason.to_string())),
+            None if is_over => Err(stream.unreachable(cause)),
+            _ => Ok(()),
+        }
     }
 }

@@ -45,7 +45,7 @@ pub struct Mirror {
 impl Mirror {
     /// Starts a mirror, and returns when its folder has all that the stream had at the call.
     ///
-    /// The folder may be new, an earlier copy of the stream, or a backup of its journal.
+    /// The folder may be new, an earlier copy of the stream, or a backup whose end the stream has not pruned yet.
     ///
     /// # Blocking
     ///

@@ -63,8 +63,8 @@ impl Stream {
 
     /// Sets for how long this process may be silent as the writer before a standby takes over: 5 s by default.
     ///
-    /// It is kept between 100 ms and a day. No lease is unsafe. But a writer needs more than a second to leave a frozen
-    /// server, so a lease below 3 s causes needless takeovers.
+    /// It is kept between 100 ms and a day. No lease is unsafe. But a writer needs one to three seconds to leave a frozen
+    /// server, so a shorter lease than the default causes needless takeovers.
     pub fn lease(self, lease: Duration) -> Self {
         Self { lease: lease.clamp(LEASE_MIN, LEASE_MAX), ..self }
     }

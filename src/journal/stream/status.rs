@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::backend::{Label, Lookup, ServerStatus};
-use super::link::Link;
+use super::backend::{Attempt, Info, Label, Lookup, ServerStatus};
+use super::link::{Link, RETRY_PAUSE};
 use super::message::{Invalid, StreamMessage};
 use super::settings::Stream;
 use crate::journal::error::{Refusal, Result};
+
+/// A server lags only if so many reports in a row say so.
+const REPORTS_OF_A_LAG: usize = 5;
 
 /// The state of a stream, from [`Stream::status`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -41,7 +44,7 @@ impl Stream {
     /// [`Unreachable`](crate::journal::Error::Unreachable).
     pub fn status(&self) -> Result<StreamStatus> {
         let (info, named, has_beginning) = Link::new(self.clone()).retry(|link| {
-            let info = link.connection()?.info()?;
+            let info = settled_info(link)?;
             let named = link
                 .transfer(|it, timeout| it.get(Lookup::Last(info.token, Label::Writer), timeout))?;
             let has_beginning =
@@ -67,4 +70,19 @@ impl Stream {
             servers: info.servers,
         })
     }
+}
+
+fn settled_info(link: &mut Link) -> Attempt<Info> {
+    let mut info = link.connection()?.info()?;
+    for _ in 1..REPORTS_OF_A_LAG {
+        if info.servers.iter().all(|server| server.is_current) {
+            break;
+        }
+        link.stream.servers().pause(RETRY_PAUSE);
+        let later = link.info(info.token)?.servers;
+        for server in &mut info.servers {
+            server.is_current |= later.iter().any(|it| it.name == server.name && it.is_current);
+        }
+    }
+    Ok(info)
 }

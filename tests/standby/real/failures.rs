@@ -1,11 +1,13 @@
 //! Rivals, and servers that freeze, fail or lose messages.
 
-use std::fs;
+use std::io::{self, Read};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;
 use std::time::Duration;
+use std::{fs, thread};
 
 use mainspring::Seq;
-use mainspring::journal::{Error, Mirror, Raw, Reader, Record, Role};
+use mainspring::journal::{Error, Mirror, Raw, Reader, Record, Role, Stream};
 use serde_json::{Value, json};
 
 use super::Site;
@@ -128,4 +130,30 @@ fn no_reader_passes_a_message_that_was_removed() {
     assert_fails!(Mirror::open(site.folder("b"), &impatient), Error::Diverged { .. });
     let mut stored = Reader::open_raw(site.folder("b"), Seq::ZERO).unwrap();
     assert_eq!(messages_of(&drain(&mut stored).0), messages(1..=3));
+}
+
+#[test]
+fn a_mirror_gets_on_although_each_connection_breaks_within_a_pull() {
+    let Some(site) = Site::start(1) else { return };
+    let mut writer = site.writer("a");
+    (0..12).for_each(|_| _ = writer.store(vec![1; 50_000]).unwrap());
+
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let stream = Stream::at(&format!("nats://{}/quotes", proxy.local_addr().unwrap())).unwrap();
+    let address = site.cluster.servers[0].address.clone();
+    thread::spawn(move || -> io::Result<()> {
+        loop {
+            let (client, server) = (proxy.accept()?.0, TcpStream::connect(&address)?);
+            thread::scope(|scope| {
+                scope.spawn(|| {
+                    io::copy(&mut &client, &mut &server).and(server.shutdown(Shutdown::Both))
+                });
+                io::copy(&mut (&server).take(200_000), &mut &client)
+                    .and(client.shutdown(Shutdown::Write))
+                    .ok();
+            });
+        }
+    });
+    let mirror = Mirror::open(site.folder("b"), &stream).unwrap();
+    assert!(mirror.last().get() == 12 && mirror.stats().retries >= 3);
 }

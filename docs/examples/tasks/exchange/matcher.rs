@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use mainspring::Seq;
-use mainspring::journal::{AsyncReader, Journal};
+use mainspring::journal::{AsyncReader, Error, Journal};
 use tokio::sync::mpsc;
 
 use super::book::{Book, Input};
@@ -70,7 +70,12 @@ pub(crate) async fn run(
     }
 
     // After a snapshot at the very end, the next version may have a new schema.
-    save(journal, &book, entries.position(), saved).await?;
+    match save(journal, &book, entries.position(), saved).await {
+        Err(error) if matches!(error.downcast_ref(), Some(Error::InUse { .. })) => {
+            eprintln!("no last snapshot: another process has taken over");
+        }
+        result => result?,
+    }
     print_line(format!("stopped at {}", entries.position()));
     Ok(())
 }

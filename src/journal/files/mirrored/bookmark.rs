@@ -1,5 +1,7 @@
 //! The file `stream`: which stream a folder copies, and where a mirror goes on reading. `docs/wire.md` has its bytes.
 
+use std::io;
+
 use crate::Seq;
 use crate::journal::error::{Error, Result};
 use crate::journal::files::folder::Folder;
@@ -51,7 +53,11 @@ impl Bookmark {
         match fields.magic(STREAM_MAGIC) {
             Err(Unreadable::Version(version)) => Err(Error::Version { file: file.path, version }),
             Ok(()) if Seed::NONE.unseal(&bytes).is_some() => Ok(Self::decode(fields)),
-            _ => Ok(None),
+            Ok(()) => Ok(None),
+            Err(Unreadable::Damaged) => {
+                let cause = io::Error::other("it is no file of the journal; move it away");
+                Err(Error::of_call("replace", file.path, cause))
+            }
         }
     }
 

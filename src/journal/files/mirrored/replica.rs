@@ -144,8 +144,11 @@ impl Replica {
 
     /// Moves behind a change. A folder that has agreed with the stream up to its own end is a copy from then on.
     fn reach(&mut self, place: Place) -> Result {
+        if !self.is_adopted() && self.place() == Some(place) {
+            self.write_bookmark(Tip::default(), Some(place))?;
+        }
         self.reached = Some(place);
-        if self.is_adopted() { Ok(()) } else { self.set_bookmark(Tip::default()) }
+        Ok(())
     }
 
     fn require(&self, agrees: bool) -> Result {
@@ -181,10 +184,11 @@ impl Replica {
                 appender.begin_segment(header.schema.clone(), write_shapes)?;
             }
             end => {
-                let may_replace = end.is_none() || self.is_adopted();
-                self.require(
-                    may_replace && self.reached.is_none() && Some(after) <= self.last_beginning,
-                )?;
+                self.require(self.reached.is_none() && Some(after) <= self.last_beginning)?;
+                // Nothing shows that this folder has the stream's history, so it is not ours to delete.
+                if end.is_some() && !self.is_adopted() {
+                    return Err(Error::Pruned { first: after });
+                }
                 self.replace_all(&header, write_shapes)?;
             }
         }
@@ -213,13 +217,15 @@ impl Replica {
             .remove_in_order(&Vec::from_iter(snapshots.chain(segments.map(segment_name))))?;
 
         let end = Position::first_of(header);
-        self.appender = Some(Appender::new(self.folder.clone(), header.clone(), file, end)?);
-        self.write_bookmark(Tip::default(), self.place())
+        let appender = Appender::new(self.folder.clone(), header.clone(), file, end)?;
+        self.write_bookmark(Tip::default(), Some(appender.head().into()))?;
+        self.appender = Some(appender);
+        Ok(())
     }
 
     /// Applies adjacent blocks of a segment. The new ones wait for [`sync`](Self::sync).
     pub(in crate::journal) fn add_blocks(&mut self, segment: Seq, mut bytes: &[u8]) -> Result {
-        // An interrupted purge can leave the rest of a segment in front of the first header.
+        // A purge that is not finished leaves the rest of a segment in front of the first header.
         let (Some(_), Some(appender)) = (self.reached, &self.appender) else { return Ok(()) };
         let seed = Seed::of_segment(appender.id(), segment);
         while !bytes.is_empty() {
@@ -298,12 +304,12 @@ impl Replica {
     pub(in crate::journal) fn finish_snapshot(&mut self, seq: Seq) -> Result {
         // Recovery takes a snapshot as proof that its records were synced.
         self.sync()?;
-        let (Some(snapshot), Some(appender)) = (self.snapshot.take(), &self.appender) else {
+        let is_wanted = self.is_level() && !self.is_pruned(seq)?;
+        let (Some(snapshot), Some(appender)) =
+            (self.snapshot.take().filter(|_| is_wanted), &self.appender)
+        else {
             return Ok(());
         };
-        if !self.is_level() || self.is_pruned(seq)? {
-            return Ok(());
-        }
         self.require(seq <= appender.head().last)?;
         Framed::Snapshot(seq).scan(&snapshot.file, appender.id(), |_| {})?;
         snapshot.file.sync()?;

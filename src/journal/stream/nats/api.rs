@@ -11,6 +11,8 @@ use crate::journal::stream::backend::{Attempt, Failure, Info, Label, PIECE_BYTES
 pub(super) const MESSAGE_BYTES_MAX: usize = PIECE_BYTES + 1024;
 /// A replica answers its leader each second. After so long without an answer, it does not count as current.
 const REPLICA_SILENCE_MAX: Duration = Duration::from_secs(3);
+/// Beside a busy writer, the slower replica is always some messages behind.
+const LAG_MAX: u64 = 32;
 
 /// The values of `err_code`.
 pub(super) mod code {
@@ -130,10 +132,13 @@ pub(super) fn info(name: &str, server: &str, answer: &Value) -> Attempt<Info> {
     let mut servers = vec![ServerStatus { name: leader.into(), is_leader: true, is_current: true }];
     for replica in cluster["replicas"].as_array().into_iter().flatten() {
         let silence = Duration::from_nanos(replica["active"].as_u64().unwrap_or_default());
+        // A new leader reports no silence of a replica that it has never heard.
+        let is_close =
+            !silence.is_zero() && replica["lag"].as_u64().is_some_and(|it| it <= LAG_MAX);
         servers.push(ServerStatus {
             name: replica["name"].as_str().unwrap_or_default().into(),
             is_leader: false,
-            is_current: replica["current"] == true
+            is_current: (replica["current"] == true || is_close)
                 && replica["offline"] != true
                 && silence < REPLICA_SILENCE_MAX,
         });

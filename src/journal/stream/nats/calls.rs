@@ -14,10 +14,13 @@ use serde_json::{Value, json};
 
 use super::api::{self, code};
 use super::session::{Session, transient, within};
+use crate::engine::now;
 use crate::journal::files::mirrored::random;
 use crate::journal::stream::backend::{Attempt, Connection, Info, Label, Lookup, PULL_TIME};
 
-const PULL_BYTES: usize = 4 << 20;
+/// What a request asks for. Each other answer queues behind that, so the larger size is only for a fast link.
+const PULL_BYTES_MIN: usize = 600 << 10;
+const PULL_BYTES_MAX: usize = 4 << 20;
 /// The servers remove a consumer that gets no pull for so long.
 const CONSUMER_LIFE: Duration = Duration::from_secs(10);
 
@@ -165,9 +168,16 @@ impl Connection for Calls {
     }
 
     fn pull(&mut self, token: u64, timeout: Duration) -> Attempt<Vec<Bytes>> {
-        let consumer = self.consumer.as_mut().ok_or_else(|| transient("there is no consumer"))?;
+        let consumer =
+            self.consumer.as_mut().ok_or_else(|| transient("the consumer has failed"))?;
         let timeout = timeout.max(self.timeout) + PULL_TIME;
-        self.session.run(consumer.pull(&self.client, &api::prefix(&self.name, token), timeout))
+        let (prefix, mut pulled) = (api::prefix(&self.name, token), Vec::new());
+        let result = self.session.run(consumer.pull(&self.client, &prefix, timeout, &mut pulled));
+        if result.is_err() {
+            self.consumer = None;
+        }
+        // What has come is kept, or a poor link would never get on. The next pull fails then.
+        if pulled.is_empty() { result.and(Ok(pulled)) } else { Ok(pulled) }
     }
 }
 
@@ -186,17 +196,19 @@ impl Consumer {
         client: &Client,
         prefix: &str,
         timeout: Duration,
-    ) -> Attempt<Vec<Bytes>> {
+        pulled: &mut Vec<Bytes>,
+    ) -> Attempt {
+        let began = now();
         if self.bytes_left == 0 {
-            within(timeout, self.request(client)).await?;
+            within(timeout, self.request(client, PULL_BYTES_MIN)).await?;
         }
-        let (mut pulled, mut has_more) = (Vec::new(), true);
+        let mut has_more = true;
         while self.bytes_left > 0 {
             // An exhausted budget would hide the messages that have arrived.
             let message = match tokio::task::unconstrained(self.messages.next()).now_or_never() {
                 Some(message) => message,
                 None if has_more => within(timeout, self.messages.next().map(Ok)).await?,
-                None => return Ok(pulled),
+                None => return Ok(()),
             };
             let message = message.ok_or_else(|| transient("the connection has closed"))?;
             if message.subject.starts_with(prefix) {
@@ -209,23 +221,25 @@ impl Consumer {
             }
         }
 
-        // The server reads on while the mirror writes.
-        if has_more && !pulled.is_empty() {
-            within(timeout, self.request(client)).await?;
+        // On a link that brings the larger size within a second, the server reads on while the mirror writes.
+        let bytes: usize = pulled.iter().map(Bytes::len).sum();
+        if has_more && bytes as f64 / (now() - began).as_secs_f64() > PULL_BYTES_MAX as f64 {
+            within(timeout, self.request(client, PULL_BYTES_MAX)).await?;
         }
-        Ok(pulled)
+        Ok(())
     }
 
-    async fn request(&mut self, client: &Client) -> Attempt {
+    async fn request(&mut self, client: &Client, bytes: usize) -> Attempt {
         // Only the bytes and the time end a request.
-        let body = json!({"batch": PULL_BYTES, "max_bytes": PULL_BYTES, "expires": PULL_TIME.as_nanos() as u64});
+        let body =
+            json!({"batch": bytes, "max_bytes": bytes, "expires": PULL_TIME.as_nanos() as u64});
         let sent = client.publish_with_reply(
             self.subject.clone(),
             self.inbox.clone(),
             body.to_string().into(),
         );
         sent.await.map_err(transient)?;
-        self.bytes_left = PULL_BYTES;
+        self.bytes_left = bytes;
         client.flush().await.map_err(transient)
     }
 }
