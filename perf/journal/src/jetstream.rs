@@ -1,5 +1,6 @@
 //! The journal in a stream, beside bare uses of the same three servers. Each contender connects to its stream's leader.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::Write;
 use std::marker::PhantomData;
@@ -27,6 +28,8 @@ type Small = [u8; SIZE];
 const PLAIN: Ours<Small> = Ours(PhantomData);
 
 const STREAM_RECORDS: usize = 1 << 17;
+/// The messages of a run that are no blocks: two segments, and three marks.
+const OTHER_MESSAGES: u64 = 5;
 const SEPARATE_RECORDS: usize = 1 << 13;
 /// The records of the two streams that a mirror reads. In the first one, each has a block of its own.
 const IN_SMALL_BLOCKS: usize = 20_000;
@@ -35,6 +38,7 @@ const IN_LARGE_BLOCKS: usize = 1 << 20;
 pub(crate) struct Servers {
     cluster: Cluster,
     folder: TempDir,
+    block_records: Cell<usize>,
 }
 
 /// A stream, and the address of its leader.
@@ -47,7 +51,11 @@ struct Target {
 impl Servers {
     pub(crate) fn start(disk: &Path) -> Result<Self> {
         let folder = tempfile::tempdir_in(disk)?;
-        Ok(Self { cluster: Cluster::start(folder.path(), 3, "")?, folder })
+        Ok(Self {
+            cluster: Cluster::start(folder.path(), 3, "")?,
+            folder,
+            block_records: BATCH.into(),
+        })
     }
 
     #[tokio::main(flavor = "current_thread")]
@@ -64,7 +72,7 @@ impl Servers {
     }
 
     /// Returns a contender that gets a new stream for each run.
-    fn fresh(&self, run: fn(&Target, &Path) -> Result<f64>) -> impl Fn(&Path) -> Result<f64> {
+    fn fresh(&self, run: impl Fn(&Target, &Path) -> Result<f64>) -> impl Fn(&Path) -> Result<f64> {
         move |folder| {
             let target = self.create(folder)?;
             let value = run(&target, folder)?;
@@ -87,19 +95,24 @@ impl Servers {
             PLAIN.one_by_one(folder, SIZE, SINGLE_RECORDS).map(median_micros)
         });
 
-        let bare_stream = |it: &Target, folder: &Path| {
-            Ok(rate(STREAM_RECORDS, it.append_bare(folder, BATCH, STREAM_RECORDS)?.iter().sum()))
+        // Our blocks grow with the time of a sync. The bare ones get the mean size of those in our last run.
+        let our_stream = |it: &Target, folder: &Path| {
+            let rate = it.stream(folder, STREAM_RECORDS)?;
+            let blocks = it.settings()?.status()?.messages - OTHER_MESSAGES;
+            self.block_records.set(STREAM_RECORDS / blocks as usize);
+            Ok(rate)
         };
-        let stream = Row::new(
-            "JetStream: stream, records/s",
-            Better::More,
-            self.fresh(|it, folder| it.stream(folder, STREAM_RECORDS)),
-        )
-        .beside(bare, self.fresh(bare_stream))
-        .beside("a message for each record", self.fresh(|it, _| it.publish_each()))
-        .beside("a plain journal", |folder| {
-            Ok(rate(STREAM_RECORDS, PLAIN.stream(folder, SIZE, STREAM_RECORDS)?))
-        });
+        let bare_stream = |it: &Target, folder: &Path| {
+            let batch = self.block_records.get();
+            let times = it.append_bare(folder, batch, STREAM_RECORDS)?;
+            Ok(rate(batch * times.len(), times.iter().sum()))
+        };
+        let stream = Row::new("JetStream: stream, records/s", Better::More, self.fresh(our_stream))
+            .beside(bare, self.fresh(bare_stream))
+            .beside("a message for each record", self.fresh(|it, _| it.publish_each()))
+            .beside("a plain journal", |folder| {
+                Ok(rate(STREAM_RECORDS, PLAIN.stream(folder, SIZE, STREAM_RECORDS)?))
+            });
 
         eprintln!("journal: filling two streams for the mirrors");
         let small = self.mirror_row(

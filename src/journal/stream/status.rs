@@ -64,7 +64,8 @@ impl Stream {
         Ok(StreamStatus {
             writer: (named.lease_ms > 0).then(|| String::from_utf8_lossy(named.piece.bytes).into()),
             lease: Duration::from_millis(named.lease_ms.into()),
-            silence: info.silence,
+            // A claim may have come between the two answers.
+            silence: if named.index > info.last { Duration::ZERO } else { info.silence },
             messages: (info.last + 1).saturating_sub(info.first),
             bytes: info.bytes,
             servers: info.servers,
