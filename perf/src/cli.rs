@@ -169,7 +169,7 @@ pub(crate) enum Command {
         #[arg(default_value_t = 15, help = "How often each library has its turn")]
         rounds: u32,
     },
-    /// Compares the journal with a bare loop, okaywal and raft-engine. PERF_DISK=DIR chooses the disk.
+    /// Compares the journal with a bare loop, okaywal, raft-engine and JetStream. PERF_DISK=DIR chooses the disk.
     Journal {
         #[arg(default_value_t = 15, help = "How often each log has its turn")]
         rounds: u32,

@@ -15,7 +15,7 @@ mod deadlines;
 pub(crate) mod http;
 mod log;
 #[cfg(any(
-    feature = "jetstream",
+    all(feature = "jetstream", unix),
     feature = "net",
     feature = "websocket",
     all(feature = "sp", unix)

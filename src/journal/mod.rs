@@ -45,7 +45,7 @@ mod writer;
 pub use async_reader::AsyncReader;
 pub use builder::Builder;
 pub use entry::{Entry, RECORD_BYTES_MAX, Record, Schema};
-pub use error::{Error, Refusal};
+pub use error::{Error, StreamRefusal};
 pub use files::{
     Copied, Cut, Repair, Report, SegmentReport, check, copy, cut, latest_snapshot, prune,
 };
@@ -57,7 +57,7 @@ pub use reader::Reader;
 pub use stats::{Role, Stats};
 #[cfg(feature = "jetstream")]
 #[doc(hidden)] // for tests
-pub use stream::backend;
+pub use stream::server_calls;
 #[cfg(feature = "jetstream")]
 #[cfg_attr(docsrs, doc(cfg(feature = "jetstream")))]
 pub use stream::{Mirror, ServerStatus, Stream, StreamStatus};

@@ -154,7 +154,6 @@ fn a_mirror_needs_the_same_memory_for_a_journal_of_ten_times_the_size() {
         let peak = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1);
         peak.unwrap().parse::<usize>().unwrap()
     });
-    println!("{small} KiB, and {large} KiB");
     // How many buffers of a pull are alive at once depends on the timing.
-    assert!(large < small + (8 << 10));
+    assert!(large < small + (8 << 10), "{small} KiB, and {large} KiB");
 }

@@ -2,7 +2,7 @@
 
 use std::sync::mpsc;
 
-use mainspring::journal::{Error, Refusal};
+use mainspring::journal::{Error, StreamRefusal};
 
 use crate::disk;
 use crate::machine::{
@@ -161,7 +161,7 @@ fn random_history(seed: u64) -> usize {
         match step(machine, process, id, &mut rng, &mut confirmed) {
             Ok(process) => processes[index] = process,
             Err(Error::Fenced | Error::Io { .. }) => {
-                machine.disk = machine.disk.after_power_loss(rng.u64(..1000))
+                machine.disk = machine.disk.after_power_loss(rng.u64(..1000));
             }
             Err(error) => panic!("{error:?}"),
         }
@@ -199,18 +199,18 @@ fn half_an_upload_is_never_claimed_and_a_second_one_finishes_it() {
         assert_fails!(a.create(), Error::Unreachable { .. });
 
         let mirror = b.disk.folder().mirror(&b.stream()).unwrap();
-        assert_fails!(b.claim(mirror), Error::Stream { reason: Refusal::Unfinished, .. });
+        assert_fails!(b.claim(mirror), Error::Stream { reason: StreamRefusal::Unfinished, .. });
         // Neither another journal nor a copy of the first half may finish it.
         for other in [Machine::with(&world, closed_journal(7)), Machine::new(&world), b.clone()]
             .iter()
             .filter(|_| call > 2)
         {
-            assert_fails!(other.create(), Error::Stream { reason: Refusal::Exists, .. });
+            assert_fails!(other.create(), Error::Stream { reason: StreamRefusal::Exists, .. });
         }
 
         a.route.state.lock().is_cut = false;
         a.create().unwrap();
         assert_eq!(b.book(), messages(1..=7));
-        assert_fails!(a.create(), Error::Stream { reason: Refusal::Exists, .. });
+        assert_fails!(a.create(), Error::Stream { reason: StreamRefusal::Exists, .. });
     }
 }

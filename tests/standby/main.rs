@@ -1,6 +1,7 @@
 //! Tests of journals in a stream. Most run on a simulated stream and simulated disks; `real` needs nats-server.
 
 #![cfg(all(unix, not(loom)))]
+#![expect(clippy::print_stdout, reason = "a test that fails shows the faults that it has tried")]
 
 #[expect(dead_code, reason = "the tests of the plain journal need more of it")]
 #[path = "../journal/disk.rs"]

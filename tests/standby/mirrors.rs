@@ -1,8 +1,8 @@
 //! What a mirror does with folders and streams that were pruned, restored, damaged or mixed up.
 
 use mainspring::Seq;
-use mainspring::journal::backend::Label;
-use mainspring::journal::{Error, Raw, Refusal, Stream};
+use mainspring::journal::server_calls::Label;
+use mainspring::journal::{Error, Raw, Stream, StreamRefusal};
 
 use crate::decoding::message::{Kind, StreamMessage};
 use crate::machine::{Machine, finish, machines, orders, save_and_prune, serve};
@@ -169,7 +169,7 @@ fn a_purge_without_a_snapshot_replaces_no_folder() {
     world.lock().purged = 9;
     assert_fails!(refusal_of(&b), Error::Diverged { .. });
     assert_fails!(refusal_of(&c), Error::Diverged { .. });
-    assert_fails!(c.stream().status(), Error::Stream { reason: Refusal::Altered, .. });
+    assert_fails!(c.stream().status(), Error::Stream { reason: StreamRefusal::Altered, .. });
 }
 
 #[test]
@@ -183,11 +183,14 @@ fn a_backup_becomes_a_copy_unless_it_has_another_history_or_journal() {
     Running::on(&c.disk).store_all([9]);
     assert_fails!(refusal_of(&c), Error::Diverged { .. });
     let foreign = Machine::with(&world, closed_journal(4));
-    assert_fails!(refusal_of(&foreign), Error::Stream { reason: Refusal::ForeignFolder(_), .. });
+    assert_fails!(
+        refusal_of(&foreign),
+        Error::Stream { reason: StreamRefusal::ForeignFolder(_), .. }
+    );
 
     save_and_prune(&a.writer().unwrap(), &messages(1..=7)).unwrap();
     let old = Machine::with(&world, backup);
-    assert_fails!(refusal_of(&old), Error::Stream { reason: Refusal::OldFolder(_), .. });
+    assert_fails!(refusal_of(&old), Error::Stream { reason: StreamRefusal::OldFolder(_), .. });
 }
 
 #[test]
@@ -197,11 +200,11 @@ fn an_old_writer_cannot_reach_a_new_stream_of_the_same_name() {
     serve(&mut old, &mut 0, 7).unwrap();
     let mirror = b.mirror().unwrap();
     *world.lock() = Stored::default();
-    assert_fails!(finish(mirror.claimed()), Error::Stream { reason: Refusal::Missing, .. });
-    assert_fails!(c.mirror(), Error::Stream { reason: Refusal::Missing, .. });
+    assert_fails!(finish(mirror.claimed()), Error::Stream { reason: StreamRefusal::Missing, .. });
+    assert_fails!(c.mirror(), Error::Stream { reason: StreamRefusal::Missing, .. });
 
     b.create().unwrap();
-    assert_fails!(old.store(message(1)), Error::Stream { reason: Refusal::Recreated, .. });
+    assert_fails!(old.store(message(1)), Error::Stream { reason: StreamRefusal::Recreated, .. });
     drop(old);
     assert_eq!([a.book(), c.book()], [orders(7), orders(7)]);
 }
@@ -264,7 +267,7 @@ fn no_text_of_a_stream_shows_its_password() {
     ] {
         let error = Stream::at(&format!("nats://user:secret{rest}")).unwrap_err();
         assert!(!format!("{error} {error:?}").contains("secret"));
-        assert!(matches!(error, Error::Stream { reason: Refusal::Url(_), .. }));
+        assert!(matches!(error, Error::Stream { reason: StreamRefusal::Url(_), .. }));
     }
 }
 

@@ -5,8 +5,8 @@
 //! that writer's file. Never write these files again.
 
 use bytes::Bytes;
-use mainspring::journal::backend::Label;
-use mainspring::journal::{Error, Mirror, Postcard, Refusal};
+use mainspring::journal::server_calls::Label;
+use mainspring::journal::{Error, Mirror, Postcard, StreamRefusal};
 
 use crate::decoding::check_bytes;
 use crate::machine::Machine;
@@ -69,7 +69,10 @@ fn spoil(world: &World, index: u64, change: impl FnOnce(&mut [u8])) {
 fn a_message_of_a_later_version_is_named() {
     let world = world_of_version_1();
     spoil(&world, 3, |body| body[0] = 2);
-    assert_fails!(Machine::new(&world).mirror(), Error::Stream { reason: Refusal::Version(2), .. });
+    assert_fails!(
+        Machine::new(&world).mirror(),
+        Error::Stream { reason: StreamRefusal::Version(2), .. }
+    );
 }
 
 #[test]

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use mainspring::journal::Refusal;
-use mainspring::journal::backend::{
+use mainspring::journal::StreamRefusal;
+use mainspring::journal::server_calls::{
     Attempt, Connection, Failure, Info, Label, Lookup, PULL_TIME, Servers,
 };
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -186,7 +186,7 @@ impl Servers for Route {
 
     fn connect(&self, address: usize, _: Duration) -> Attempt<Box<dyn Connection>> {
         if self.state.lock().refusing == Some(address) {
-            return Err(Failure::Refused(Refusal::Login));
+            return Err(Failure::Refused(StreamRefusal::Login));
         }
         Ok(Box::new(Simulated { route: self.clone(), next: 0, deposed_calls: 0 }))
     }
@@ -255,7 +255,7 @@ impl Connection for Simulated {
 
     fn info(&mut self) -> Attempt<Info> {
         self.call(Duration::MAX, |stored, last, fault| {
-            let token = stored.token.ok_or(Failure::Refused(Refusal::Missing))?;
+            let token = stored.token.ok_or(Failure::Refused(StreamRefusal::Missing))?;
             let term = format!("{} {}", stored.term, fault == Some(Fault::Deposed));
             Ok(Info { token, first: stored.purged + 1, last, term, ..Info::default() })
         })
@@ -271,7 +271,7 @@ impl Connection for Simulated {
     ) -> Attempt<bool> {
         let message = Published { token, label, index, bytes };
         self.call(timeout, |stored, _, fault| match fault {
-            _ if stored.is_full => Err(Failure::Refused(Refusal::Full("simulated".into()))),
+            _ if stored.is_full => Err(Failure::Refused(StreamRefusal::Full("simulated".into()))),
             Some(Fault::Deposed) => Ok(false),
             Some(Fault::Delayed(calls)) => {
                 stored.delayed.push((calls, message));

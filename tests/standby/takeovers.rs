@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mainspring::Seq;
-use mainspring::journal::{Error, Postcard, Raw, Record, Refusal, Role};
+use mainspring::journal::{Error, Postcard, Raw, Record, Role, StreamRefusal};
 
 use crate::machine::{LEASE, Machine, finish, machines, orders, serve, writer_of};
 use crate::support::{
@@ -109,7 +109,7 @@ fn a_writer_whose_disk_hangs_loses_its_lease() {
     a.disk.stall(true);
     let seq = writer.sender.send_stamped(message(1)).unwrap();
     let has_block = |it: &crate::simulation::Stored| {
-        it.messages[&it.last()].0 == mainspring::journal::backend::Label::Data
+        it.messages[&it.last()].0 == mainspring::journal::server_calls::Label::Data
     };
     world.wait_until(has_block);
     let waited = writer.journal.wait_for_timeout(seq, 3 * SHORT);
@@ -163,7 +163,7 @@ fn an_input_counts_a_message_as_handled_only_when_the_stream_has_it() {
     send().unwrap();
     world.lock().is_full = true;
     send().unwrap_err();
-    assert_fails!(journal.close(), Error::Stream { reason: Refusal::Full(_), .. });
+    assert_fails!(journal.close(), Error::Stream { reason: StreamRefusal::Full(_), .. });
 }
 
 #[test]

@@ -141,11 +141,19 @@ impl Servers {
         let catch_up = move |folder: &Path| {
             let began = Instant::now();
             let mirror = Mirror::open(folder, &stream)?;
-            check(count, mirror.last().get() as usize).map(|()| rate(count, began.elapsed()))
+            check(count, mirror.last().get() as usize).map(|()| began.elapsed())
         };
-        Ok(Row::new(what, Better::More, catch_up)
-            .beside("a bare pull consumer", move |_| Ok(rate(count, target.pull_bare()?))))
+        let ours =
+            move |folder: &Path| mean_rate(count, |read| catch_up(&folder.join(read.to_string())));
+        Ok(Row::new(what, Better::More, ours)
+            .beside("a bare pull consumer", move |_| mean_rate(count, |_| target.pull_bare())))
     }
+}
+
+/// The servers place each consumer at random, and one beside the connection is much faster. So a run has several.
+fn mean_rate(count: usize, read: impl Fn(usize) -> Result<Duration>) -> Result<f64> {
+    const READS: usize = 4;
+    Ok(rate(READS * count, (0..READS).map(read).sum::<Result<_>>()?))
 }
 
 fn answer_in(message: &Message) -> Result<Value> {

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
 use mainspring::Seq;
-use mainspring::journal::{self, RECORD_BYTES_MAX, Refusal, Repair, Schema};
+use mainspring::journal::{self, RECORD_BYTES_MAX, Repair, Schema, StreamRefusal};
 
 use crate::command::signal::Signal;
 
@@ -41,7 +41,7 @@ impl Error {
         match self {
             Self::Signal(signal) => signal.exit_code(),
             Self::Stored(_, cause) => cause.exit_code(),
-            Self::Journal(journal::Error::Stream { reason: Refusal::Url(_), .. }) => 2,
+            Self::Journal(journal::Error::Stream { reason: StreamRefusal::Url(_), .. }) => 2,
             _ if self.is_silent() => 141,
             _ => 1,
         }
@@ -73,11 +73,13 @@ impl fmt::Display for Error {
             {
                 write!(f, "{file:?} is no folder, and a journal needs one")
             }
-            Self::Journal(error @ journal::Error::Stream { reason: Refusal::Login, .. }) => write!(
-                f,
-                "{error}. The URL has the user, as in nats://USER@HOST/NAME, and --password-file or \
+            Self::Journal(error @ journal::Error::Stream { reason: StreamRefusal::Login, .. }) => {
+                write!(
+                    f,
+                    "{error}. The URL has the user, as in nats://USER@HOST/NAME, and --password-file or \
                  MAINSPRING_NATS_PASSWORD the password"
-            ),
+                )
+            }
             Self::Journal(error) => error.fmt(f),
             Self::PasswordFile(file, error) => {
                 write!(f, "cannot read the password in {file:?}: {error}")

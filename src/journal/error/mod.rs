@@ -11,7 +11,7 @@ use rustix::io::Errno;
 use super::entry::{RECORD_BYTES_MAX, Schema};
 use crate::{Seq, StageEnded};
 
-pub use refusal::Refusal;
+pub use refusal::StreamRefusal;
 
 pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
 
@@ -204,7 +204,7 @@ pub enum Error {
         /// The stream's URL, without user and password. It is empty if the URL is wrong.
         stream: Arc<str>,
         /// The cause.
-        reason: Refusal,
+        reason: StreamRefusal,
     },
 }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 /// The reason of [`Error::Stream`](super::Error::Stream). Each one lasts until an operator mends it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Refusal {
+pub enum StreamRefusal {
     /// The URL is wrong, in the way that the text names.
     Url(&'static str),
     /// The stream does not exist.
@@ -39,7 +39,7 @@ pub enum Refusal {
     Version(u8),
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for StreamRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Url(fault) => {
@@ -76,12 +76,16 @@ impl fmt::Display for Refusal {
             }
             Self::Tls(cause) => write!(
                 f,
-                "TLS has failed ({cause}); check the root certificate that you give, and the scheme and hosts of the URL"
+                "TLS has failed ({cause}); check the root certificate that you give, and the \
+                 scheme and hosts of the URL"
             ),
             Self::ForeignFolder(folder) => {
                 write!(f, "{folder:?} has another journal; mirror the stream into an empty folder")
             }
-            Self::OldFolder(folder) => write!(f, "{folder:?} ends before the stream begins; mirror the stream into an empty folder"),
+            Self::OldFolder(folder) => write!(
+                f,
+                "{folder:?} ends before the stream begins; mirror the stream into an empty folder"
+            ),
             Self::Version(version) => {
                 write!(f, "a message has version {version} of the format; upgrade this program")
             }

@@ -18,9 +18,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::backend::{Attempt, Failure, Label, Lookup};
 use super::link::Link;
 use super::message::{Kind, Piece, StreamMessage};
+use super::server_calls::{Attempt, Failure, Label, Lookup};
 use crate::engine::now;
 use crate::journal::error::{Error, Result};
 use crate::journal::files::mirrored::Tip;

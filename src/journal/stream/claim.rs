@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use parking_lot::{FairMutex, FairMutexGuard, Mutex};
 
-use super::backend::{Attempt, Failure, Label, Lookup};
 use super::chain::{Chain, split};
 use super::link::{Health, Link};
 use super::message::{Kind, StreamMessage};
+use super::server_calls::{Attempt, Failure, Label, Lookup};
 use crate::Seq;
 use crate::base::log;
 use crate::engine::now;

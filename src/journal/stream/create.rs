@@ -6,13 +6,13 @@
 
 use std::path::Path;
 
-use super::backend::{Attempt, Lookup};
 use super::chain::{Chain, split};
 use super::link::Link;
 use super::message::{ENDLESS, StreamMessage};
+use super::server_calls::{Attempt, Lookup};
 use super::settings::Stream;
 use crate::Seq;
-use crate::journal::error::{Error, Refusal, Result};
+use crate::journal::error::{Error, Result, StreamRefusal};
 use crate::journal::files::Folder;
 use crate::journal::files::mirrored::{Bookmark, Replica, Tip, random};
 
@@ -29,7 +29,7 @@ impl Stream {
     ///
     /// # Errors
     ///
-    /// - [`Stream`](Error::Stream), with [`Refusal::Exists`] if the name is taken.
+    /// - [`Stream`](Error::Stream), with [`StreamRefusal::Exists`] if the name is taken.
     /// - [`InUse`](Error::InUse) while a writer or a mirror has the folder; any damage in it; an error of the disk.
     /// - [`Unreachable`](Error::Unreachable). After that, or after a crash, a second call finishes the upload.
     pub fn create(&self, folder: impl AsRef<Path>, replicas: u8) -> Result<Seq> {
@@ -62,7 +62,9 @@ impl Folder {
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Seq> {
         if !(1..=5).contains(&replicas) {
-            return Err(stream.refused(Refusal::Setting("a stream needs 1 to 5 replicas".into())));
+            return Err(
+                stream.refused(StreamRefusal::Setting("a stream needs 1 to 5 replicas".into()))
+            );
         }
         let replica = Replica::open(self.clone())?;
         let total = replica.check(progress)?;
@@ -73,7 +75,7 @@ impl Folder {
             link.transfer(|it, timeout| it.create(new_token, replicas, timeout))?;
             token_for_upload(link, has_journal)
         })?;
-        let token = token.ok_or_else(|| stream.refused(Refusal::Exists))?;
+        let token = token.ok_or_else(|| stream.refused(StreamRefusal::Exists))?;
 
         let chain = Chain {
             link,
@@ -84,7 +86,7 @@ impl Folder {
             tip: Tip::default(),
         };
         match upload(&replica, chain, |done| progress(done, total.max(done))) {
-            Err(Error::Fenced) => Err(stream.refused(Refusal::Exists)),
+            Err(Error::Fenced) => Err(stream.refused(StreamRefusal::Exists)),
             result => result,
         }
     }

@@ -13,17 +13,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::backend::{Attempt, Info, PULL_TIME};
 use super::chain::Chain;
 use super::claim::{BOOKMARK_EVERY, Claim};
 use super::lease::Silence;
 use super::link::{Link, RETRY_PAUSE};
 use super::message::{Assembly, ENDLESS, Invalid, Kind, Piece, StreamMessage};
+use super::server_calls::{Attempt, Info, PULL_TIME};
 use super::settings::Stream;
 use crate::Seq;
 use crate::base::log;
 use crate::engine::now;
-use crate::journal::error::{Error, Refusal, Result};
+use crate::journal::error::{Error, Result, StreamRefusal};
 use crate::journal::files::Folder;
 use crate::journal::files::mirrored::{Handover, Replica, Tip, random};
 use crate::journal::shared::Shared;
@@ -193,7 +193,7 @@ impl Following {
         let first = self.next;
         for bytes in messages {
             let (message, sum) = StreamMessage::decode(bytes).map_err(|cause| match cause {
-                Invalid::Version(version) => self.stream.refused(Refusal::Version(version)),
+                Invalid::Version(version) => self.stream.refused(StreamRefusal::Version(version)),
                 Invalid::Damaged => self.folder.contradicts_stream(),
             })?;
             if message.index != self.next {
@@ -234,10 +234,10 @@ impl Following {
             let refused =
                 |reason: fn(_) -> _| Err(self.stream.refused(reason(self.folder.path().into())));
             match error {
-                Error::OtherJournal { .. } => return refused(Refusal::ForeignFolder),
-                Error::Pruned { .. } => return refused(Refusal::OldFolder),
+                Error::OtherJournal { .. } => return refused(StreamRefusal::ForeignFolder),
+                Error::Pruned { .. } => return refused(StreamRefusal::OldFolder),
                 _ if error.lacks_descriptors() && !self.control.lock().is_closed => {
-                    self.folder.pause(RETRY_PAUSE)
+                    self.folder.pause(RETRY_PAUSE);
                 }
                 _ => return Err(error),
             }
@@ -273,7 +273,7 @@ impl Following {
             let is_upload =
                 self.next == self.last() + 1 && (self.next == 1 || self.lease_ms == Some(ENDLESS));
             return Err(if is_upload {
-                self.stream.refused(Refusal::Unfinished)
+                self.stream.refused(StreamRefusal::Unfinished)
             } else {
                 self.folder.contradicts_stream()
             });

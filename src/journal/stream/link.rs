@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::backend::{Attempt, Connection, Failure, Info, Label};
+use super::server_calls::{Attempt, Connection, Failure, Info, Label};
 use super::settings::Stream;
 use crate::base::log;
 use crate::engine::now;
-use crate::journal::error::{Refusal, Result};
+use crate::journal::error::{Result, StreamRefusal};
 use crate::journal::stats::Stats;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -95,7 +95,7 @@ impl Link {
     /// Asks for the state of the stream with this token.
     pub(super) fn info(&mut self, token: u64) -> Attempt<Info> {
         let info = self.connection()?.info()?;
-        if info.token == token { Ok(info) } else { Err(Failure::Refused(Refusal::Recreated)) }
+        if info.token == token { Ok(info) } else { Err(Failure::Refused(StreamRefusal::Recreated)) }
     }
 
     /// Returns the N of the last segment below a number that a new mirror can begin with.
@@ -148,7 +148,7 @@ struct Failures {
     /// The time of the first one. A process that was frozen in its first attempt still has its whole patience.
     since: Option<Duration>,
     /// The addresses whose last attempt was refused, each with the reason, and since when it refuses.
-    refusals: BTreeMap<usize, (Refusal, Duration)>,
+    refusals: BTreeMap<usize, (StreamRefusal, Duration)>,
 }
 
 impl Failures {

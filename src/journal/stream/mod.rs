@@ -15,7 +15,7 @@
 //! |---|---|
 //! | `message` | the bytes of a message, and which pieces belong together; without I/O |
 //! | `lease` | when a standby may claim; without I/O |
-//! | `backend` | the calls of the servers, behind a trait |
+//! | `server_calls` | the calls of the servers, behind a trait |
 //! | `nats/` | these calls, on async-nats |
 //! | `settings` | what users say of a stream |
 //! | `link` | one connection at a time: timeouts, the next address, patience |
@@ -24,7 +24,6 @@
 //! | `following`, `mirror` | the thread of a mirror, and its handle |
 //! | `create`, `status` | what an operator does |
 
-pub mod backend;
 mod chain;
 mod claim;
 mod create;
@@ -34,10 +33,11 @@ mod link;
 mod message;
 mod mirror;
 mod nats;
+pub mod server_calls;
 mod settings;
 mod status;
 
-pub use backend::ServerStatus;
 pub use mirror::Mirror;
+pub use server_calls::ServerStatus;
 pub use settings::Stream;
 pub use status::StreamStatus;

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::backend::Servers;
 use super::nats::Cluster;
-use crate::journal::error::{Error, Refusal, Result};
+use super::server_calls::Servers;
+use crate::journal::error::{Error, Result, StreamRefusal};
 
 const LEASE_MIN: Duration = Duration::from_millis(100);
 const LEASE_MAX: Duration = Duration::from_secs(86_400);
@@ -43,10 +43,10 @@ impl Stream {
     ///
     /// # Errors
     ///
-    /// [`Stream`](Error::Stream) with [`Refusal::Url`].
+    /// [`Stream`](Error::Stream) with [`StreamRefusal::Url`].
     pub fn at(url: &str) -> Result<Self> {
         // A wrong URL is not repeated, since any part of it may be a password.
-        let wrong = |fault| Error::Stream { stream: "".into(), reason: Refusal::Url(fault) };
+        let wrong = |fault| Error::Stream { stream: "".into(), reason: StreamRefusal::Url(fault) };
         Ok(Self {
             cluster: Cluster::parse(url).map_err(wrong)?,
             simulated: None,
@@ -63,8 +63,8 @@ impl Stream {
 
     /// Sets for how long this process may be silent as the writer before a standby takes over: 5 s by default.
     ///
-    /// It is kept between 100 ms and a day. No lease is unsafe. But a writer needs one to three seconds to leave a frozen
-    /// server, so a shorter lease than the default causes needless takeovers.
+    /// It is kept between 100 ms and a day. No lease is unsafe. But a writer needs one to three seconds to leave a
+    /// frozen server, so a shorter lease than the default causes needless takeovers.
     pub fn lease(self, lease: Duration) -> Self {
         Self { lease: lease.clamp(LEASE_MIN, LEASE_MAX), ..self }
     }
@@ -101,7 +101,7 @@ impl Stream {
         self.simulated.as_deref().unwrap_or(&self.cluster)
     }
 
-    pub(super) fn refused(&self, reason: Refusal) -> Error {
+    pub(super) fn refused(&self, reason: StreamRefusal) -> Error {
         Error::Stream { stream: self.cluster.shown.clone(), reason }
     }
 

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::backend::{Attempt, Info, Label, Lookup, ServerStatus};
 use super::link::{Link, RETRY_PAUSE};
 use super::message::{Invalid, StreamMessage};
+use super::server_calls::{Attempt, Info, Label, Lookup, ServerStatus};
 use super::settings::Stream;
-use crate::journal::error::{Refusal, Result};
+use crate::journal::error::{Result, StreamRefusal};
 
 /// A server lags only if so many reports in a row say so.
 const REPORTS_OF_A_LAG: usize = 5;
@@ -56,10 +56,10 @@ impl Stream {
         let named = match named.as_deref().map(StreamMessage::decode) {
             Some(Ok((named, _))) if has_beginning => named,
             Some(Err(Invalid::Version(version))) => {
-                return Err(self.refused(Refusal::Version(version)));
+                return Err(self.refused(StreamRefusal::Version(version)));
             }
-            None if info.first <= 1 => return Err(self.refused(Refusal::Unfinished)),
-            _ => return Err(self.refused(Refusal::Altered)),
+            None if info.first <= 1 => return Err(self.refused(StreamRefusal::Unfinished)),
+            _ => return Err(self.refused(StreamRefusal::Altered)),
         };
         Ok(StreamStatus {
             writer: (named.lease_ms > 0).then(|| String::from_utf8_lossy(named.piece.bytes).into()),

@@ -146,11 +146,11 @@ fn a_mirror_gets_on_although_each_connection_breaks_within_a_pull() {
             let (client, server) = (proxy.accept()?.0, TcpStream::connect(&address)?);
             thread::scope(|scope| {
                 scope.spawn(|| {
-                    io::copy(&mut &client, &mut &server).and(server.shutdown(Shutdown::Both))
+                    io::copy(&mut &client, &mut &server).ok();
+                    server.shutdown(Shutdown::Both)
                 });
-                io::copy(&mut (&server).take(200_000), &mut &client)
-                    .and(client.shutdown(Shutdown::Write))
-                    .ok();
+                io::copy(&mut (&server).take(200_000), &mut &client).ok();
+                client.shutdown(Shutdown::Write).ok();
             });
         }
     });

@@ -124,7 +124,7 @@ impl Round {
     fn note(&mut self, (life, time, event): (u64, Instant, Event)) {
         match (event, self.machine_of(life)) {
             (Event::StandsBy, Some(index)) => {
-                self.machines[index].as_mut().unwrap().stands_by = true
+                self.machines[index].as_mut().unwrap().stands_by = true;
             }
             (Event::Claimed(last), _) => _ = self.claims.insert(life, last),
             (Event::Read(order), _) => _ = self.seen.insert(order),

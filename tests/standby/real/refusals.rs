@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::{fs, thread};
 
-use mainspring::journal::{Error, Mirror, Refusal, Stream};
+use mainspring::journal::{Error, Mirror, Stream, StreamRefusal};
 use serde_json::{Value, json};
 
 use super::Site;
@@ -12,7 +12,7 @@ use crate::machine::finish;
 use crate::support::message;
 
 #[track_caller]
-fn reason_of<T>(result: Result<T, Error>) -> Refusal {
+fn reason_of<T>(result: Result<T, Error>) -> StreamRefusal {
     match result.map(drop) {
         Err(Error::Stream { reason, .. }) => reason,
         other => panic!("{other:?}"),
@@ -24,10 +24,10 @@ fn a_deleted_stream_is_an_error_until_a_folder_restores_it() {
     let Some(site) = Site::start(3) else { return };
     let (mut writer, mirror) = (site.writer("a"), site.mirror("b"));
     writer.store_all(1..=5);
-    assert_eq!(reason_of(site.stream.create(site.folder("c"), 3)), Refusal::Exists);
+    assert_eq!(reason_of(site.stream.create(site.folder("c"), 3)), StreamRefusal::Exists);
     site.api("STREAM.DELETE", &Value::Null);
-    assert_eq!(reason_of(writer.store(message(6))), Refusal::Missing);
-    assert_eq!(reason_of(finish(mirror.claimed())), Refusal::Missing);
+    assert_eq!(reason_of(writer.store(message(6))), StreamRefusal::Missing);
+    assert_eq!(reason_of(finish(mirror.claimed())), StreamRefusal::Missing);
     drop(writer);
 
     site.stream.create(site.folder("a"), 3).unwrap();
@@ -41,7 +41,7 @@ fn a_full_stream_drops_nothing() {
     site.set("max_bytes", 20_000);
     let mut writer = site.writer("a");
     let stored = (0..30).take_while(|_| writer.store(vec![1; 1000]).is_ok()).count();
-    assert!(matches!(reason_of(writer.journal.close()), Refusal::Full(_)));
+    assert!(matches!(reason_of(writer.journal.close()), StreamRefusal::Full(_)));
     site.set("max_bytes", -1);
     assert_eq!(site.writer("b").store(message(1)).unwrap().get(), stored as u64 + 1);
 }
@@ -59,7 +59,7 @@ fn a_wrong_setting_is_named() {
     for (key, value) in wrong.as_object().unwrap() {
         let right = site.set(key, value.clone());
         let reason = reason_of(Mirror::open(site.folder("a"), &site.stream));
-        assert!(matches!(&reason, Refusal::Setting(text) if text.contains(key)), "{reason}");
+        assert!(matches!(&reason, StreamRefusal::Setting(text) if text.contains(key)), "{reason}");
         site.set(key, right);
     }
     site.mirror("a");
@@ -78,7 +78,7 @@ fn an_old_server_is_named() {
             }
         }
     });
-    assert_eq!(reason_of(stream.status()), Refusal::OldServer("2.9.10".into()));
+    assert_eq!(reason_of(stream.status()), StreamRefusal::OldServer("2.9.10".into()));
 }
 
 #[test]
@@ -112,17 +112,17 @@ fn tls_and_a_login_work_and_each_wrong_part_is_named() {
     crate::machine::serve(&mut writer, &mut 0, 6).unwrap();
     drop(writer);
 
-    assert_eq!(reason_of(site.stream.clone().password("wrong").status()), Refusal::Login);
+    assert_eq!(reason_of(site.stream.clone().password("wrong").status()), StreamRefusal::Login);
     for stream in [
         untrusting.clone().root_certificate(other),
         untrusting.clone().root_certificate(key),
         untrusting,
     ] {
-        assert!(matches!(reason_of(stream.status()), Refusal::Tls(_)));
+        assert!(matches!(reason_of(stream.status()), StreamRefusal::Tls(_)));
     }
     let reader =
         Mirror::open(site.folder("b"), &site.stream.clone().user("reader", "p@ss")).unwrap();
     assert_eq!(reader.last().get(), 6);
     reader.stand_by("b");
-    assert!(matches!(reason_of(finish(reader.claimed())), Refusal::Permission(_)));
+    assert!(matches!(reason_of(finish(reader.claimed())), StreamRefusal::Permission(_)));
 }

@@ -384,10 +384,13 @@ impl Handover {
         folder: &Folder,
         messages: &MessageType,
     ) -> Result<Recovered> {
+        // After an error, the release of the claim still needs the lock.
+        let lock = Arc::new(self.lock);
+        let upstream = self.upstream;
         folder.list_journal()?;
-        let mut recovered = folder.recover_locked(self.lock, messages)?;
+        let mut recovered = folder.recover_locked(Box::new(lock.clone()), messages)?;
         let appender = &mut recovered.appender;
-        appender.upstream = Some(self.upstream);
+        appender.upstream = Some(upstream);
         if self.end == Some((appender.id(), appender.head())) {
             Ok(recovered)
         } else {

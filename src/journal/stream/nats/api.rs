@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::journal::error::Refusal;
-use crate::journal::stream::backend::{Attempt, Failure, Info, Label, PIECE_BYTES, ServerStatus};
+use crate::journal::error::StreamRefusal;
+use crate::journal::stream::server_calls::{
+    Attempt, Failure, Info, Label, PIECE_BYTES, ServerStatus,
+};
 
 /// The largest message, with its frame and its headers.
 pub(super) const MESSAGE_BYTES_MAX: usize = PIECE_BYTES + 1024;
@@ -86,7 +88,7 @@ pub(super) fn new_stream(name: &str, token: u64, replicas: u8) -> Value {
 }
 
 pub(super) fn wrong_setting(fault: impl Into<String>) -> Failure {
-    Failure::Refused(Refusal::Setting(fault.into()))
+    Failure::Refused(StreamRefusal::Setting(fault.into()))
 }
 
 pub(super) fn no_jetstream() -> Failure {
@@ -166,9 +168,9 @@ pub(super) fn answer(bytes: &[u8], expected: &[u64]) -> Attempt<Value> {
     let is_limit = text.starts_with("maximum") || text.contains("no space");
     Err(match error["err_code"].as_u64().unwrap_or_default() {
         it if expected.contains(&it) => return Ok(Value::Null),
-        code::NO_STREAM => Failure::Refused(Refusal::Missing),
-        code::STORE_FAILED if is_limit => Failure::Refused(Refusal::Full(text)),
-        it if code::NO_RESOURCES.contains(&it) => Failure::Refused(Refusal::Full(text)),
+        code::NO_STREAM => Failure::Refused(StreamRefusal::Missing),
+        code::STORE_FAILED if is_limit => Failure::Refused(StreamRefusal::Full(text)),
+        it if code::NO_RESOURCES.contains(&it) => Failure::Refused(StreamRefusal::Full(text)),
         it if code::NO_JETSTREAM.contains(&it) => no_jetstream(),
         it if code::TOO_FEW_SERVERS.contains(&it) => {
             wrong_setting(format!("there are too few servers for its replicas ({text})"))

@@ -16,7 +16,7 @@ use super::api::{self, code};
 use super::session::{Session, transient, within};
 use crate::engine::now;
 use crate::journal::files::mirrored::random;
-use crate::journal::stream::backend::{Attempt, Connection, Info, Label, Lookup, PULL_TIME};
+use crate::journal::stream::server_calls::{Attempt, Connection, Info, Label, Lookup, PULL_TIME};
 
 /// What a request asks for. Each other answer queues behind that, so the larger size is only for a fast link.
 const PULL_BYTES_MIN: usize = 600 << 10;

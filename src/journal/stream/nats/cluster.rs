@@ -16,8 +16,8 @@ use super::calls::Calls;
 use super::session::Session;
 use crate::base::tls;
 use crate::engine::now;
-use crate::journal::error::Refusal;
-use crate::journal::stream::backend::{Attempt, Connection, Failure, Servers};
+use crate::journal::error::StreamRefusal;
+use crate::journal::stream::server_calls::{Attempt, Connection, Failure, Servers};
 
 const NAME_BYTES_MAX: usize = 128;
 
@@ -108,15 +108,18 @@ impl Servers for Cluster {
             options = options.user_and_password(user.clone(), self.password.clone());
         }
         if address.tls_required() || self.roots.is_some() {
-            let tls =
-                self.tls().map_err(|cause| Failure::Refused(Refusal::Tls(cause.to_string())))?;
+            let tls = self
+                .tls()
+                .map_err(|cause| Failure::Refused(StreamRefusal::Tls(cause.to_string())))?;
             options = options.require_tls(true).tls_client_config(tls);
         }
 
         let (session, client) = Session::connect(address, options, timeout)?;
         let version = client.server_info().version;
         if version.split('.').map_while(|it| it.parse::<u32>().ok()).lt([2, 15]) {
-            return Err(Failure::Refused(Refusal::OldServer(version.escape_debug().collect())));
+            return Err(Failure::Refused(StreamRefusal::OldServer(
+                version.escape_debug().collect(),
+            )));
         }
         if client.max_payload() < MESSAGE_BYTES_MAX {
             return Err(wrong_setting(format!(

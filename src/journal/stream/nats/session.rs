@@ -13,8 +13,8 @@ use async_nats::{
 use tokio::runtime::{self, Handle, Runtime};
 use tokio::sync::mpsc;
 
-use crate::journal::error::Refusal;
-use crate::journal::stream::backend::{Attempt, Failure};
+use crate::journal::error::StreamRefusal;
+use crate::journal::stream::server_calls::{Attempt, Failure};
 
 pub(super) fn transient(cause: impl ToString) -> Failure {
     Failure::Transient(cause.to_string())
@@ -101,7 +101,7 @@ fn failure_in(event: Event) -> Option<Failure> {
         Event::ServerError(ServerError::Other(text))
             if text.starts_with("Permissions Violation") =>
         {
-            Some(Failure::Refused(Refusal::Permission(text)))
+            Some(Failure::Refused(StreamRefusal::Permission(text)))
         }
         Event::ServerError(error) => Some(transient(error)),
         Event::Disconnected | Event::Closed => Some(transient("the connection has closed")),
@@ -127,11 +127,11 @@ fn not_connected(address: &ServerAddr, error: &ConnectError) -> Failure {
         .is_some_and(|it| it.is::<rustls::Error>());
     match error.kind() {
         ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
-            Failure::Refused(Refusal::Login)
+            Failure::Refused(StreamRefusal::Login)
         }
         ConnectErrorKind::TimedOut => Failure::Timeout,
         it if is_invalid || it == ConnectErrorKind::Tls && !is_cut => {
-            Failure::Refused(Refusal::Tls(cause.to_string()))
+            Failure::Refused(StreamRefusal::Tls(cause.to_string()))
         }
         _ => transient(format_args!("{}:{}: {cause}", address.host(), address.port())),
     }

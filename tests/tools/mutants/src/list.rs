@@ -189,6 +189,7 @@ impl Test {
         match self.program() {
             "loom" => "engine",
             "histories" => "node",
+            "standby" => "journal",
             "tree" => "object",
             layer => layer,
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Serialize;
 
-use crate::journal::error::Refusal;
+use crate::journal::error::StreamRefusal;
 
 /// A server takes messages of 1 MiB by default.
 pub(super) const PIECE_BYTES: usize = 512 << 10;
@@ -24,7 +24,7 @@ pub enum Failure {
     /// Another attempt may succeed.
     Transient(String),
     /// An operator has to act, if the other servers say the same.
-    Refused(Refusal),
+    Refused(StreamRefusal),
 }
 
 /// The end of a message's subject, by which the servers find the message again.
