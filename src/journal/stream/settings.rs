@@ -27,7 +27,6 @@ const LEASE_MAX: Duration = Duration::from_secs(86_400);
 /// # Ok::<(), mainspring::journal::Error>(())
 /// ```
 #[derive(Clone)]
-#[must_use]
 pub struct Stream {
     cluster: Cluster,
     simulated: Option<Arc<dyn Servers>>,
@@ -65,6 +64,7 @@ impl Stream {
     ///
     /// It is kept between 100 ms and a day. No lease is unsafe. But a writer needs one to three seconds to leave a
     /// frozen server, so a shorter lease than the default causes needless takeovers.
+    #[must_use]
     pub fn lease(self, lease: Duration) -> Self {
         Self { lease: lease.clamp(LEASE_MIN, LEASE_MAX), ..self }
     }
@@ -72,17 +72,20 @@ impl Stream {
     /// Sets for how long a failed request is tried again before [`Unreachable`](Error::Unreachable): 60 s by default.
     ///
     /// An election among the servers takes up to 10 s. A mirror that has caught up once tries for ever.
+    #[must_use]
     pub fn patience(self, patience: Duration) -> Self {
         Self { patience, ..self }
     }
 
     /// Sets the user and the password, in place of those in the URL.
+    #[must_use]
     pub fn user(mut self, user: impl Into<String>, password: impl Into<String>) -> Self {
         self.cluster.user = Some(user.into());
         self.password(password)
     }
 
     /// Sets the password for the user in the URL.
+    #[must_use]
     pub fn password(mut self, password: impl Into<String>) -> Self {
         self.cluster.password = password.into();
         self
@@ -91,6 +94,7 @@ impl Stream {
     /// Requires TLS, and trusts the certificates of this PEM file in place of the system's.
     ///
     /// Each new connection reads the file.
+    #[must_use]
     pub fn root_certificate(mut self, file: impl AsRef<Path>) -> Self {
         let file = file.as_ref();
         self.cluster.roots = Some(std::path::absolute(file).unwrap_or_else(|_| file.into()));
