@@ -98,7 +98,10 @@ fn without_a_majority_no_reader_gets_the_pending_block() {
     assert_eq!(messages_of(&drain(&mut stored).0), messages([1]));
 
     site.heal();
-    assert!(site.mirror("c").last().get() <= 2);
+    // The pending block may be stored or not. The confirmed one is there.
+    let mut healed = site.mirror("c").read_after(SCHEMA, Raw, Seq::ZERO).unwrap();
+    let found = messages_of(&drain(&mut healed).0);
+    assert!(found == messages([1]) || found == messages(1..=2), "{found:?}");
     mirror.close().unwrap();
 }
 

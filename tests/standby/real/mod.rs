@@ -72,13 +72,13 @@ impl Site {
         send_signal(self.cluster.servers[server].process(), signal);
     }
 
-    /// Starts the servers that were killed, and waits until each has all messages.
+    /// Starts the servers that were killed, and waits until each keeps up with the leader.
     fn heal(&mut self) {
         self.cluster.heal().unwrap();
         let began = Instant::now();
         while !self.stream.status().unwrap().servers.iter().all(|it| it.is_current) {
             assert!(began.elapsed() < LONG, "a server stays behind");
-            // No event tells that.
+            // The servers send no event when a replica has caught up.
             std::thread::sleep(Duration::from_millis(100));
         }
     }

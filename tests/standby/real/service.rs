@@ -17,7 +17,7 @@ use crate::support::{SCHEMA, engine_after};
 
 pub(super) const SNAPSHOT_EVERY: u64 = 20;
 const LEASE: Duration = Duration::from_secs(3);
-/// The time between two orders.
+/// The time between two orders. It awaits nothing: it limits the load, so that the servers get the cores.
 const PACE: Duration = Duration::from_millis(30);
 /// Some orders and snapshots have so many further bytes, and so need two pieces.
 const LARGE: usize = 600 << 10;
