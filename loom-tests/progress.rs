@@ -19,6 +19,7 @@ models! {
     a_dependent_receiver_wakes_for_an_end, 2, 40;
     nothing_passes_a_dead_stage, 2, 100;
     a_dependent_receiver_wakes_when_a_floor_is_lifted, 3, 50;
+    a_report_beside_a_drop_stays_at_the_clock, 2, 10;
 }
 
 /// The receiver takes a message, has an effect, and asks for more; the number of another receiver follows. A thread
@@ -180,4 +181,23 @@ fn a_dependent_receiver_wakes_when_a_floor_is_lifted() {
     stamp_by_pass(&mut tx, 2);
     assert_eq!(rx.recv().unwrap().1, 2);
     let _to_other = claiming.join().unwrap();
+}
+
+/// A receiver that has closed is dropped without waiting for a report. That report never shows its infinite progress.
+fn a_report_beside_a_drop_stays_at_the_clock() {
+    must_reach(&["reported", "left out"]);
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = engine.channel::<u64>();
+    let _progress = rx.progress();
+    stamp_by_pass(&mut tx, 1);
+    drop(tx);
+    assert_eq!(rx.messages().count(), 1);
+    let receiver = thread::spawn(move || drop(rx));
+    if let [report] = &engine.stats().receivers[..] {
+        reach("reported");
+        assert_eq!(report.handled, Some(Seq::new(1)));
+    } else {
+        reach("left out");
+    }
+    receiver.join().unwrap();
 }

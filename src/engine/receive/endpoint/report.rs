@@ -49,6 +49,8 @@ impl AnyReceiver for Endpoint {
         }
         let cell = state.progress.as_ref();
         let handled = cell.map(|cell| cell.current(clock, self.inbox.last_seq()));
+        // The drop of a closed receiver does not wait for the table, so its progress can have become infinite just now.
+        let handled = handled.map(|seq| if seq == u64::MAX { clock } else { seq });
         let oldest = cell.and_then(|cell| cell.oldest_unhandled(&self.inbox));
         let mut stats = ReceiverStats {
             name: self.name.clone(),
