@@ -19,7 +19,7 @@ const TOPIC_METRICS: &[Metric<TopicStats>] = &[
 
 const SUBSCRIBER_METRICS: &[Metric<SubscriberStats>] = &[
     (counter("subscriber_sent", "Messages sent to a subscriber on another node."), |it| it.sent),
-    (counter("subscriber_handled", "Messages that it has handled."), |it| it.handled),
+    (counter("subscriber_handled", "Messages that are handled or undelivered."), |it| it.handled),
     (gauge("subscriber_waiting", "Messages that wait for it."), |it| it.waiting),
 ];
 
