@@ -6,7 +6,7 @@ use mainspring::journal::{Error, Raw, Stream, StreamRefusal};
 
 use crate::decoding::message::{Kind, StreamMessage};
 use crate::machine::{Machine, finish, machines, orders, save_and_prune, serve};
-use crate::simulation::{PIECE, Stored, World};
+use crate::simulation::{Fault, PIECE, Stored, World};
 use crate::support::{
     HEADER, Running, SCHEMA, assert_fails, closed_journal, message, messages, read_after, segment,
 };
@@ -34,6 +34,25 @@ fn after_a_prune_at_any_number_a_new_folder_has_the_same_book() {
         writer.journal.prune(saved).unwrap();
         assert_eq!((b.book(), b.files()), (messages(1..=count + 1), a.files()));
         assert!(world.lock().purged >= count as u64);
+    }
+}
+
+#[test]
+fn a_mirror_has_not_caught_up_at_the_old_end_of_a_deposed_leader() {
+    let (world, [a]) = machines();
+    let mut writer = a.writer().unwrap();
+    for count in 1..=8 {
+        writer.store_all([count]);
+        // Without the cut, a mirror that has reported too early would soon get the rest.
+        let caught_up = (1..100).find_map(|cut_at| {
+            let b = Machine::new(&world);
+            let route = b.route.clone();
+            let cut = move || route.state.lock().is_cut = true;
+            b.route.state.lock().fault = Some((0, Fault::Deposed));
+            b.route.state.lock().meddling = Some((cut_at, Box::new(cut)));
+            b.mirror().ok().map(|mirror| mirror.last())
+        });
+        assert_eq!(caught_up, Some(writer.journal.last()));
     }
 }
 

@@ -318,7 +318,10 @@ impl Connection for Simulated {
 
     fn seek(&mut self, index: u64) -> Attempt {
         self.next = index;
-        self.call(Duration::MAX, |_, _, _| Ok(()))
+        self.call(Duration::MAX, |_, _, fault| match fault {
+            Some(Fault::Deposed) => Err(Failure::Timeout),
+            _ => Ok(()),
+        })
     }
 
     fn pull(&mut self, token: u64, timeout: Duration) -> Attempt<Vec<Bytes>> {

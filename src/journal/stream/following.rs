@@ -64,6 +64,9 @@ pub(super) struct Following {
     lease_ms: Option<u32>,
     /// The folder is usable when it has this message. Before that, it may lack its snapshot.
     target: u64,
+    /// Whether the target covers a report that came after a consumer was made. That takes most servers, so a deposed
+    /// leader that is cut off from them cannot make the mirror stop at its old end.
+    is_target_confirmed: bool,
     has_caught_up: bool,
     has_consumer: bool,
     vain_pulls: u32,
@@ -93,6 +96,7 @@ impl Following {
             tip: None,
             lease_ms: None,
             target: 0,
+            is_target_confirmed: false,
             has_caught_up: false,
             has_consumer: false,
             vain_pulls: 0,
@@ -152,6 +156,10 @@ impl Following {
             link.connection()?.seek(self.next)?;
             (self.has_consumer, self.vain_pulls) = (true, 0);
         }
+        if !self.is_target_confirmed {
+            self.target = self.target.max(link.info(token)?.last);
+            self.is_target_confirmed = true;
+        }
         link.transfer(|it, timeout| it.pull(token, timeout))
     }
 
@@ -175,7 +183,7 @@ impl Following {
             };
             self.replica.rewind(beginning);
             self.assembly = Assembly::default();
-            (self.next, self.target) = (first.max(1), last);
+            (self.next, self.target) = (first.max(1), self.target.max(last));
             (self.tip, self.lease_ms) = (None, None);
             self.has_consumer = false;
         }
