@@ -51,12 +51,13 @@ pub(super) struct UpstreamArgs {
     #[arg(short, long, visible_alias = "connect", value_name = "URL", conflicts_with_all = OF_NODES)]
     pub(super) upstream: Option<String>,
 
-    /// File with the token for the upstream; SIGHUP reads it again. The variable MAINSPRING_TOKEN can have
-    /// the token itself
+    /// File with the token for the upstream; a command that stays connected reads it again at SIGHUP. The variable
+    /// MAINSPRING_TOKEN can have the token itself
     #[arg(long, value_name = "FILE", requires = "upstream")]
     token_file: Option<PathBuf>,
 
-    /// Certificates that wss:// trusts; SIGHUP reads them again [default: those of the system]
+    /// Certificates that wss:// trusts; a command that stays connected reads them again at SIGHUP [default: those of
+    /// the system]
     #[arg(long, value_name = "FILE", requires = "upstream")]
     trust: Option<PathBuf>,
 }
