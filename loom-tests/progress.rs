@@ -7,6 +7,7 @@ use mainspring::parts::send_with_pass;
 use mainspring::{RecvError, Seq};
 
 use crate::harness::{models, must_reach, reach};
+use crate::isolation::while_suspended;
 use crate::promises::engine;
 use crate::shards::stamp_by_pass;
 
@@ -19,7 +20,7 @@ models! {
     a_dependent_receiver_wakes_for_an_end, 2, 40;
     nothing_passes_a_dead_stage, 2, 100;
     a_dependent_receiver_wakes_when_a_floor_is_lifted, 3, 50;
-    a_report_beside_a_drop_stays_at_the_clock, 2, 10;
+    a_report_beside_a_drop_stays_at_the_clock, 1, 10;
 }
 
 /// The receiver takes a message, has an effect, and asks for more; the number of another receiver follows. A thread
@@ -192,12 +193,13 @@ fn a_report_beside_a_drop_stays_at_the_clock() {
     stamp_by_pass(&mut tx, 1);
     drop(tx);
     assert_eq!(rx.messages().count(), 1);
-    let receiver = thread::spawn(move || drop(rx));
-    if let [report] = &engine.stats().receivers[..] {
-        reach("reported");
-        assert_eq!(report.handled, Some(Seq::new(1)));
-    } else {
-        reach("left out");
-    }
-    receiver.join().unwrap();
+    let report = move || {
+        if let [receiver] = &engine.stats().receivers[..] {
+            reach("reported");
+            assert_eq!(receiver.handled, Some(Seq::new(1)));
+        } else {
+            reach("left out");
+        }
+    };
+    while_suspended(report, || drop(rx));
 }
