@@ -10,7 +10,7 @@ use super::forms::{CallPhase, Next, Reader};
 use super::progress::{Dependencies, LastNotice, Outcome};
 use super::reader::{Look, RunReader};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Policy, Shard};
+use crate::engine::driver::{Pace, Policy, Shard};
 use crate::engine::lane::{MessageRef, Notice};
 use crate::sync::{Arc, drop_catching};
 
@@ -409,6 +409,10 @@ impl<T: Send + 'static> Reader for EventReader<T> {
 
     fn is_behind(&self) -> bool {
         self.dependencies.as_ref().is_some_and(|dependencies| dependencies.is_behind())
+    }
+
+    fn is_in_stream(&self) -> bool {
+        self.runs.pace() != Pace::AtOnce
     }
 
     fn plain_policy(&self) -> Policy {

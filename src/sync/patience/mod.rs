@@ -17,6 +17,9 @@
 //! **A slow yield has paid if rivals have kept the channel at full speed meanwhile**: other senders, or other workers.
 //! To park in their place would cost a wake-up for each message.
 //!
+//! **A wait in a stream allows longer yields.** In a pipeline, several partners on this core each read a full lane
+//! meanwhile. If they all parked instead, each woken sender would preempt its receiver for a few free slots.
+//!
 //! Time is an argument of each decision, so `tests.rs` has threads in virtual time.
 
 #[cfg(test)]
@@ -34,6 +37,8 @@ const LINGER: Duration = Duration::from_micros(20);
 const SLOW_WAKE_UP: Duration = Duration::from_micros(100);
 /// A yield that lasts longer than this has cost a time slice.
 const SLOW_YIELD: Duration = Duration::from_micros(500);
+/// The same for a wait in a stream. It is still less than the usual time slice.
+const SLOW_YIELD_IN_STREAM: Duration = Duration::from_millis(2);
 /// A channel is at full speed with a message in each such time.
 const FULL_SPEED: Duration = Duration::from_nanos(500);
 /// So many pauses take the place of a yield.
@@ -100,6 +105,8 @@ enum Move {
 #[derive(Default)]
 pub(crate) struct Polling {
     round: u32,
+    /// The thread's lane is full, or its messages come in bursts.
+    is_stream: bool,
     has_paused: bool,
     lingers_since: Option<Instant>,
     /// The wait has lingered for longer than that pays.
@@ -178,9 +185,10 @@ impl Patience {
     }
 
     /// Judges a yield, during which rivals have moved so many messages.
-    fn note_yield(&mut self, began: Instant, ended: Instant, messages: u32) {
+    fn note_yield(&mut self, wait: &Polling, began: Instant, ended: Instant, messages: u32) {
         let time = ended - began;
-        if time <= SLOW_YIELD || time <= FULL_SPEED * messages {
+        let limit = if wait.is_stream { SLOW_YIELD_IN_STREAM } else { SLOW_YIELD };
+        if time <= limit || time <= FULL_SPEED * messages {
             self.quick_yields = self.quick_yields.saturating_add(1);
             return;
         }
@@ -209,20 +217,25 @@ impl Polling {
     /// A model has no time, and its threads share their thread-locals. Its waits park at once.
     pub(crate) const EXISTS: bool = YIELD_ROUNDS > 0;
 
-    /// Begins a wait that leaves out the first spins.
-    pub(crate) fn by_yields() -> Self {
-        Self { round: SPIN_ROUNDS, ..Self::default() }
+    /// Begins a wait.
+    pub(crate) fn new(is_stream: bool) -> Self {
+        Self { is_stream, ..Self::default() }
+    }
+
+    /// Leaves out the first spins.
+    pub(crate) fn begin_with_yields(&mut self) {
+        self.round = SPIN_ROUNDS;
     }
 
     /// Counts a wait without polling, unless polling is due. True if it has counted one.
     ///
     /// On a busy core, a wait in a stream still spins for a moment. The scheduler would let a thread that uses no time
     /// preempt its partner at each wake-up, and the two would take turns every few messages.
-    pub(crate) fn skip(is_stream: bool) -> bool {
+    pub(crate) fn skip(&self) -> bool {
         let (skips, is_free) =
             PATIENCE.with_borrow_mut(|patience| (patience.skip(), patience.is_core_free()));
-        if skips && is_stream && !is_free {
-            make(Move::Spin { pauses: YIELD_ROUNDS * PAUSES_PER_YIELD }, || 0);
+        if skips && self.is_stream && !is_free {
+            spin(YIELD_ROUNDS * PAUSES_PER_YIELD);
         }
         skips
     }
@@ -231,8 +244,20 @@ impl Polling {
     ///
     /// `traffic` counts the messages of the thread's rivals. Only a yield reads it, since they write its cache line.
     pub(crate) fn pause(&mut self, traffic: impl Fn() -> u64) -> bool {
-        Self::EXISTS
-            && make(PATIENCE.with_borrow_mut(|patience| patience.next_move(self, now)), traffic)
+        if !Self::EXISTS {
+            return false;
+        }
+        match PATIENCE.with_borrow_mut(|patience| patience.next_move(self, now)) {
+            Move::Spin { pauses } => spin(pauses),
+            Move::Yield { at } => {
+                let before = traffic();
+                yield_now();
+                let messages = traffic().saturating_sub(before) as u32;
+                PATIENCE.with_borrow_mut(|patience| patience.note_yield(self, at, now(), messages));
+            }
+            Move::Park => return false,
+        }
+        true
     }
 
     /// Ends a wait that has not had to park.
@@ -247,19 +272,8 @@ pub(crate) fn note_wake_up() {
     PATIENCE.with_borrow_mut(|patience| patience.has_woken = true);
 }
 
-/// Makes a move. False if that is to park, which is left to the caller.
-fn make(next: Move, traffic: impl Fn() -> u64) -> bool {
-    match next {
-        Move::Spin { pauses } => (0..pauses).for_each(|_| pause()),
-        Move::Yield { at } => {
-            let before = traffic();
-            yield_now();
-            let messages = traffic().saturating_sub(before) as u32;
-            PATIENCE.with_borrow_mut(|patience| patience.note_yield(at, now(), messages));
-        }
-        Move::Park => return false,
-    }
-    true
+fn spin(pauses: u32) {
+    (0..pauses).for_each(|_| pause());
 }
 
 /// Spins for a moment until `has_news`, which has to be as cheap as a few loads. False if the moment is over before, or
@@ -309,6 +323,6 @@ pub(crate) fn give_way() {
 /// Leaves a lock free for a moment, for threads on other cores. Keeps the core, so a send or a task's poll may call it.
 pub(crate) fn step_aside() {
     if Polling::EXISTS {
-        make(Move::Spin { pauses: PAUSES_PER_YIELD }, || 0);
+        spin(PAUSES_PER_YIELD);
     }
 }

@@ -10,25 +10,33 @@ struct Thread {
     patience: Patience,
     now: Instant,
     yield_time: Duration,
+    is_in_stream: bool,
     polled: Duration,
     yields: u32,
 }
 
 impl Thread {
     fn with_yields_of(yield_time: Duration) -> Self {
-        Self { patience: Patience::NEW, now: now(), yield_time, polled: Duration::ZERO, yields: 0 }
+        Self {
+            patience: Patience::NEW,
+            now: now(),
+            yield_time,
+            is_in_stream: false,
+            polled: Duration::ZERO,
+            yields: 0,
+        }
     }
 
     /// Waits for something that comes after so many microseconds. True if the thread has parked.
     fn parks_for(&mut self, micros: u32) -> bool {
         let due = self.now + micros * MICROSECOND;
-        let mut wait = Polling::default();
+        let mut wait = Polling::new(self.is_in_stream);
         while self.now < due {
             let time = match self.patience.next_move(&mut wait, || self.now) {
                 Move::Spin { .. } => MICROSECOND,
                 Move::Yield { at } => {
                     self.yields += 1;
-                    self.patience.note_yield(at, at + self.yield_time, 0);
+                    self.patience.note_yield(&wait, at, at + self.yield_time, 0);
                     self.yield_time
                 }
                 Move::Park => {
@@ -98,18 +106,30 @@ fn quick_answers_do_not_make_the_long_waits_between_them_linger() {
 
 #[test]
 fn a_busy_core_costs_about_one_time_slice_a_second() {
-    let mut thread = Thread::with_yields_of(TIME_SLICE);
-    assert_eq!(thread.count_parks(300_000, 10), 0);
-    assert_eq!(thread.yields, 3 + 3);
+    for is_in_stream in [false, true] {
+        let mut thread = Thread { is_in_stream, ..Thread::with_yields_of(TIME_SLICE) };
+        assert_eq!(thread.count_parks(300_000, 10), 0);
+        assert_eq!(thread.yields, 3 + 3);
+    }
+}
+
+#[test]
+fn only_a_stream_keeps_yielding_to_the_threads_of_a_pipeline() {
+    let yields = [false, true].map(|is_in_stream| {
+        let mut thread = Thread { is_in_stream, ..Thread::with_yields_of(1000 * MICROSECOND) };
+        thread.count_parks(1000, 10);
+        thread.yields
+    });
+    assert_eq!(yields, [2, 1000]);
 }
 
 #[test]
 fn only_a_channel_at_full_speed_excuses_a_slow_yield() {
     let (mut patience, began) = (Patience::NEW, now());
     let ended = began + TIME_SLICE;
-    patience.note_yield(began, ended, 50_000);
+    patience.note_yield(&Polling::default(), began, ended, 50_000);
     assert_eq!(patience.yield_or_spin(ended), Move::Yield { at: ended });
-    patience.note_yield(began, ended, 1024);
+    patience.note_yield(&Polling::default(), began, ended, 1024);
     assert_eq!(patience.yield_or_spin(ended), Move::Spin { pauses: PAUSES_PER_YIELD });
 }
 
@@ -118,7 +138,7 @@ fn a_slow_yield_on_a_quiet_machine_bans_nothing() {
     let mut thread = Thread::with_yields_of(MICROSECOND);
     for _ in 0..10 {
         thread.count_parks(1000, SPIN_ROUNDS + 1);
-        thread.patience.note_yield(thread.now, thread.now + TIME_SLICE, 0);
+        thread.patience.note_yield(&Polling::default(), thread.now, thread.now + TIME_SLICE, 0);
         thread.now += TIME_SLICE;
     }
     assert_eq!(thread.yields, 10_000);

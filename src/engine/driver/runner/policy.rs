@@ -50,6 +50,8 @@ pub(crate) enum OnClock {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
     AtOnce,
+    /// It looks at once, although its messages come in bursts: it also waits for the clock, or for other receivers.
+    AtOnceInStream,
     /// It pauses, and looks once without a pass.
     AfterPause,
     /// It does that several times.

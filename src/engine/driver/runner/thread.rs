@@ -58,16 +58,19 @@ impl Shard {
         policy: Policy,
         deadline: Option<Deadline>,
     ) -> bool {
-        if Polling::skip(policy.pace != Pace::AtOnce) {
+        let mut polling = Polling::new(policy.pace != Pace::AtOnce);
+        if polling.skip() {
             self.try_numbering(condition, policy);
             return condition.look();
         }
         // A receiver that is behind others reads their progress, which they write for each message.
         let only_yields = policy.is_behind || policy.pace == Pace::AfterYield;
-        let mut polling = if only_yields { Polling::by_yields() } else { Polling::default() };
+        if only_yields {
+            polling.begin_with_yields();
+        }
         let traffic = || if policy.has_rivals { self.live().board.burst_messages.get() } else { 0 };
         let early_looks = match policy.pace {
-            Pace::AtOnce => 0,
+            Pace::AtOnce | Pace::AtOnceInStream => 0,
             Pace::AfterPause | Pace::AfterYield => 1,
             Pace::AfterPauses => CAPACITY_POLLS,
         };

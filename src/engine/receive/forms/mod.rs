@@ -26,7 +26,7 @@ pub(super) use task::{EventStream, Receiving, WaitGuard};
 use super::progress::Dependencies;
 use super::reader::Look;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Condition, OnClock, Policy, Shard, TaskWait};
+use crate::engine::driver::{Caller, Condition, OnClock, Pace, Policy, Shard, TaskWait};
 use crate::engine::lane::Notice;
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, Budget, SPIN_ROUNDS};
@@ -66,6 +66,11 @@ pub(super) trait Reader {
 
     /// Whether the reader, or one of its inputs, is behind other receivers.
     fn is_behind(&self) -> bool;
+
+    /// Whether the reader's messages come in bursts.
+    fn is_in_stream(&self) -> bool {
+        false
+    }
 
     /// How the reader waits for a message that depends on nothing but its own lanes.
     fn plain_policy(&self) -> Policy {
@@ -185,7 +190,7 @@ fn message_policy(reader: &impl Reader, shard: &Shard) -> Policy {
     if shard.is_follower() {
         event_policy(reader)
     } else if reader.is_behind() {
-        Policy { on_clock: OnClock::End, is_behind: true, ..Policy::MESSAGE }
+        Policy { on_clock: OnClock::End, is_behind: true, pace: at_once(reader), ..Policy::MESSAGE }
     } else {
         reader.plain_policy()
     }
@@ -193,7 +198,12 @@ fn message_policy(reader: &impl Reader, shard: &Shard) -> Policy {
 
 /// How a reader has to wait for an event.
 fn event_policy(reader: &impl Reader) -> Policy {
-    Policy { is_behind: reader.is_behind(), ..Policy::EVENT }
+    Policy { is_behind: reader.is_behind(), pace: at_once(reader), ..Policy::EVENT }
+}
+
+/// The pace of a wait that lets no messages gather.
+fn at_once(reader: &impl Reader) -> Pace {
+    if reader.is_in_stream() { Pace::AtOnceInStream } else { Pace::AtOnce }
 }
 
 /// `find` has found what comes next for a reader.
