@@ -43,6 +43,8 @@ jobs:
       - run: .ci/run
       - name: Run the long checks that take minutes
         run: .ci/long --verbose features targets package c browser benches perf large-cluster optimised asan user-model
+      - name: Suspend optimised calls, and race them
+        run: MAINSPRING_SUSPENSIONS=40 cargo suspended && MAINSPRING_RACES=10 cargo races
 
   releases:
     strategy:
