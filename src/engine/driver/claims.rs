@@ -47,7 +47,7 @@ impl Shard {
     /// there are numbers, the call has passed a fence, and the caller wakes a sender that waits for one.
     ///
     /// `board` and `global` are this shard's. With them, most calls read nothing of the shard itself.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn assign_own_lane(
         &self,
         lane: &LaneState,

@@ -166,7 +166,7 @@ impl Shard {
 
     /// Whether only a pass may number the messages of a source. The caller has read the tail: the marks and changes
     /// that came before a message take effect before it.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn needs_pass_before(&self, source: &LaneState) -> bool {
         let board = &self.board;
         // No change concerns the messages of a lane with a bell.

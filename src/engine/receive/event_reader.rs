@@ -60,7 +60,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Takes the next message of the current run.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn take_from_run(&mut self) -> Option<(Seq, T)> {
         if self.dependencies.is_some() && !self.may_take_from_run() {
             return None;
@@ -71,7 +71,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Takes the next message of the current run, if that needs neither a clone nor a look at dependencies.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn take_plain(&mut self) -> Option<(Seq, T)> {
         let message =
             if self.dependencies.is_none() { self.runs.take_plain()? } else { return None };
@@ -135,7 +135,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Whether there is a message that may be returned. Everything returned before counts as handled.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn find_run(&mut self) -> bool {
         let Some(dependencies) = &mut self.dependencies else { return self.runs.find_run() };
         self.runs.seq_at_hand().is_some_and(|next| dependencies.allows_at_once(next))
@@ -143,7 +143,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// [Finds](Self::find_run) the next run of a batch. The caller publishes its progress afterwards.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn find_run_of_batch(&mut self) -> bool {
         let checks_each = self.dependencies.as_ref().is_some_and(|it| it.checks_each_look());
         (checks_each || self.runs.find_next()) && self.find_run()
@@ -305,7 +305,7 @@ impl<T: Send + 'static> EventReader<T> {
 impl<T: Send + 'static> Reader for EventReader<T> {
     type Message = T;
 
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn look(&mut self) -> Look {
         let look = self.runs.look();
         if look != Look::Found && self.dependencies.is_none() {
@@ -384,7 +384,7 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         self.take_from_run()
     }
 
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn take_message(&mut self) -> Option<(Seq, T)> {
         self.take_from_run()
     }

@@ -46,7 +46,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Takes the message of the [current lane](Glance::CurrentLane). None if the call needs the look.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn take_single(&mut self) -> Option<(Seq, T)> {
         let Self { runs, dependencies: None, .. } = self else { return None };
         runs.take_from_current_lane().inspect(|message| self.last_seq = message.0)
@@ -73,7 +73,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Whether it is certain, without the look, that a `try_` call finds nothing. No other lane has rung.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn is_plainly_empty(&self) -> bool {
         self.runs.runs_steps()
             && self.dependencies.is_none()

@@ -145,7 +145,7 @@ impl Cursor {
 
     /// Marks the cursor as reading from `head` on. False if the member was removed, or has lost this message: then it
     /// must not read.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn begin_read(&self, head: u64) -> bool {
         // Release: replaces the store of `advance`, with the same partner. The barrier orders it before what follows.
         self.head.store(head | READING, ord!("tap.begin.publish", Release));

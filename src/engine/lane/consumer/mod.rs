@@ -151,7 +151,7 @@ impl<T> Consumer<T> {
     }
 
     /// Grants one message of a lane without members, and [pops](Self::pop) it.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn grant_and_pop(&mut self, seq: Seq) -> Option<(Seq, T)> {
         self.grant(1);
         self.pop_moved_and(|| seq, LaneState::wake_sender_after_single)
@@ -176,7 +176,7 @@ impl<T> Consumer<T> {
 
     /// Moves the next granted message out, or clones it, and frees its slot. Calls `next_seq` once the message counts
     /// as read. None also if the member was removed. If `clone` panics, the number goes to `lost`.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn pop(
         &mut self,
         next_seq: impl FnOnce() -> Seq,
@@ -209,7 +209,7 @@ impl<T> Consumer<T> {
     }
 
     /// [Pops](Self::pop) a message, unless it has to be cloned, or begins a piece.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn pop_moved(&mut self, next_seq: impl FnOnce() -> Seq) -> Option<(Seq, T)> {
         self.pop_moved_and(next_seq, LaneState::wake_sender)
     }
@@ -268,7 +268,7 @@ impl<T> Consumer<T> {
 
     /// Begins a part of a batch: at most `max` granted messages, and a quarter of the lane. Returns how many. The
     /// caller [frees their slots](Self::release_slots) afterwards, also after a panic.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn begin_chunk(&mut self, max: u64) -> u64 {
         self.owes_slots = true;
         let end = if self.cursor.is_some() {
@@ -377,7 +377,7 @@ impl<T> LaneRef<T> {
     }
 
     /// Clones the message at a member's head, which is marked as READING, and publishes the next head.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn clone_at(
         &self,
         clone: fn(&T) -> T,

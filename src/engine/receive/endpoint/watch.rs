@@ -64,7 +64,7 @@ impl Watch {
     }
 
     /// Returns the index of a lane that has news. It holds until the next call.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(in crate::engine::receive) fn find_news(&mut self, endpoint: &Endpoint) -> Option<usize> {
         self.update(endpoint);
         let mut has_ended_streams = false;

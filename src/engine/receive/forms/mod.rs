@@ -98,7 +98,7 @@ pub(super) trait Reader {
     }
 
     /// Whether that look finds a message.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn find_ready(&mut self) -> bool {
         self.look_unless_gathering() == Look::Found
     }

@@ -156,7 +156,7 @@ impl Waiter {
     }
 
     /// Is ready when there is a message.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(in crate::engine::receive) fn poll_ensure_message<R: Reader>(
         &mut self,
         reader: &mut R,

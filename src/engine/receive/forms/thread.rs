@@ -172,7 +172,7 @@ impl Waiter {
     }
 
     /// Waits until there is a message.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(in crate::engine::receive) fn ensure_message<R: Reader>(
         &self,
         reader: &mut R,

@@ -165,7 +165,7 @@ impl Dependencies {
 
     /// The receiver has returned everything up to `last_seq`, has passed over what was not for it up to `consumed`, and
     /// asks for more.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn publish_handled(&mut self, last_seq: Seq, consumed: u64, lost: &mut Option<Seq>) {
         self.blocked_at = 0;
         if self.is_stage() {

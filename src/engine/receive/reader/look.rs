@@ -47,7 +47,7 @@ impl Look {
 
 impl<T: Send + 'static> RunReader<T> {
     /// Finds the next run or notice. Has the new messages of one source numbered if there is none.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(in crate::engine::receive) fn look(&mut self) -> Look {
         if self.has_more() {
             Look::Found

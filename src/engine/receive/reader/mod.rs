@@ -161,14 +161,14 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Takes the next message of the current run, and frees its slot.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn take_from_run(&mut self) -> Option<(Seq, T)> {
         let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
         lane.pop(|| Seq::new(seqs.next()), &mut self.losses)
     }
 
     /// [Takes](Self::take_from_run) the next message, unless it has to be cloned.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn take_plain(&mut self) -> Option<(Seq, T)> {
         let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
         lane.pop_moved(|| Seq::new(seqs.next()))
@@ -266,13 +266,13 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Goes on to the next run if the current one is consumed. False if there is no message.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn find_run(&mut self) -> bool {
         self.has_more() || self.find_next_run()
     }
 
     /// Whether there is a message or a notice.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn find_next(&mut self) -> bool {
         self.find_run() || self.has_notice()
     }
@@ -384,7 +384,7 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Whether something was handed out beyond the current run. Certain only if the caller holds the shard, or has
     /// passed a barrier that pairs with the passes'.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn has_pending(&self) -> bool {
         self.holds_back() | self.inbox.has_next()
     }

@@ -34,7 +34,7 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Whether another lane than the current one may have rung.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(in crate::engine::receive) fn has_other_rung(&self) -> bool {
         // The receiver needs the inbox's cache line for each message. With one lane, it can do without the doorbell's.
         let may_have_others = self.inbox().has_had_two_lanes() || self.current.is_none();
@@ -178,7 +178,7 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Finds a lane with news among the bits that were taken from the doorbell, and then among its new ones.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn find_rung(&mut self) -> Option<u32> {
         if let found @ Some(_) = self.find_among_taken() {
             return found;

@@ -38,7 +38,7 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Begins the next run if it is one broadcast of the current membership, and nothing else has to be done first.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(in crate::engine::receive) fn begin_next_broadcast(&mut self) -> bool {
         let Some(current) =
             self.current.as_ref().filter(|it| it.lane.cursor().is_some() && !it.lane.has_more())

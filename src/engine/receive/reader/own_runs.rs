@@ -110,7 +110,7 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Locks the shard, and claims the numbers of a lane's new messages.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn claim(&self, lane: &Consumer<T>) -> SeqClaim {
         debug_assert!(!self.has_more(), "the current run comes first");
         if self.holds_back() {

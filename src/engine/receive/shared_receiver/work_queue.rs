@@ -115,7 +115,7 @@ impl<T: Send + 'static> WorkQueue<T> {
     }
 
     /// Looks for the outcome of a new call. Returns the locked state if the call has to wait.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn look(self: &Arc<Self>, is_try: bool) -> Result<Outcome<T>, Guard<'_, QueueState<T>>> {
         let (mut state, mut sender) = (self.state.lock(), None);
         if let Some(message) = state.take_returned().or_else(|| state.take_at_hand(&mut sender)) {
@@ -332,7 +332,7 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
 
     /// Takes the next message, if there is one. Passes over notices. Only a `try_` call waits for another thread's
     /// pass.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn look(&mut self, is_try: bool) -> Outcome<T> {
         loop {
             let receiver = self.receiver();

@@ -364,7 +364,7 @@ impl<T: Send + 'static> QueueState<T> {
     }
 
     /// Moves queued values into the lane while it has free slots. False if nothing has changed.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn move_to_lane(&mut self, effects: &mut Effects<T>) -> bool {
         let mut has_changed = false;
         loop {
