@@ -40,31 +40,9 @@ fn a_suspended_call_stops_no_other_sender() {
     }
 }
 
-/// Suspends a call at instructions from its first to its last. Returns at how many.
+/// Traces a call, and then suspends it at instructions from its first to its last. Returns at how many.
 fn suspend_throughout(call: &Named, receiving: Receiving) -> usize {
-    let every = |stride: u64| {
-        let places = (1..).map(|nth| Place::After(nth * stride));
-        places.take_while(|&place| try_once(call, receiving, place).is_none()).count()
-    };
-    let parts = match std::env::var("MAINSPRING_SUSPENSIONS").as_deref() {
-        Ok("all") => return suspend_everywhere(call, receiving),
-        asked => 1 + asked.map_or(2, |count| count.parse::<u64>().expect("a number, or `all`")),
-    };
-
-    // The length of a call depends on its race with the receiver. The next run can be shorter than the first stride.
-    let mut stride = try_once(call, receiving, Place::After(u64::MAX)).expect("the call ends");
-    loop {
-        stride = (stride / parts).max(1);
-        match every(stride) {
-            0 if stride > 1 => {}
-            count => return count,
-        }
-    }
-}
-
-/// Traces a call, and then suspends it at each instruction of that path. Returns at how many.
-fn suspend_everywhere(call: &Named, receiving: Receiving) -> usize {
-    let is_suspended = |place| try_once(call, receiving, place).is_none();
+    let is_suspended = |place| try_once(call, receiving, place);
     assert!(!is_suspended(Place::After(u64::MAX)));
     let path = last_path();
 
@@ -74,8 +52,27 @@ fn suspend_everywhere(call: &Named, receiving: Receiving) -> usize {
         let nth = path[..=index].iter().filter(|&&it| it == address).count() as u64;
         is_suspended(Place::At { address, nth })
     };
-    // In its race with the receiver, the call can take another path, and also a longer one.
-    let on_path = (0..path.len())
-        .filter(|&index| index >= STEPPED_MAX && by_breakpoint(index) || by_steps(&index));
-    on_path.count() + (path.len()..).take_while(by_steps).count()
+    // In its race with the receiver, the call can take another path: a longer one, or a shorter one.
+    let suspends_at =
+        |index: &usize| *index >= STEPPED_MAX && by_breakpoint(*index) || by_steps(index);
+
+    let Some(wanted) = wanted_suspensions() else {
+        return (0..path.len()).filter(suspends_at).count()
+            + (path.len()..).take_while(by_steps).count();
+    };
+    let mut len = path.len();
+    loop {
+        match (1..=wanted).map(|nth| nth * len / (wanted + 1)).filter(suspends_at).count() {
+            0 if len > 1 => len /= 2,
+            count => return count,
+        }
+    }
+}
+
+/// How many instructions of each call are tried. None if all are.
+fn wanted_suspensions() -> Option<usize> {
+    match std::env::var("MAINSPRING_SUSPENSIONS").as_deref() {
+        Ok("all") => None,
+        asked => Some(asked.map_or(2, |count| count.parse().expect("a number, or `all`"))),
+    }
 }

@@ -40,15 +40,10 @@ enum Report {
     Received,
 }
 
-/// Suspends a call at a place, while other senders of its channel send. Returns how many traps the call had, if it has
-/// ended before.
+/// Suspends a call at a place, while other senders of its channel send. False if the call has ended before.
 ///
 /// Ends the process if a message does not arrive: the threads cannot be joined then.
-pub(crate) fn try_once(
-    &(name, prepare): &Named,
-    receiving: Receiving,
-    place: Place,
-) -> Option<u64> {
+pub(crate) fn try_once(&(name, prepare): &Named, receiving: Receiving, place: Place) -> bool {
     let engine = Engine::builder().capacity(CAPACITY).timestamps(name.contains(TIMED));
     let engine = engine.build().unwrap();
     let ((mut tx, mut rx), (closing, closing_rx)) = (engine.channel(), engine.channel());
@@ -73,7 +68,7 @@ pub(crate) fn try_once(
     }
 
     let mut others = None;
-    let length = suspend(place, &mut call, || {
+    let was_suspended = suspend(place, &mut call, || {
         resume.send(()).unwrap();
         others = Some(thread::spawn(move || send_others(known, new, closing)));
         for what in ["a plain message", "a first message", "a stamped message", "a last message"] {
@@ -82,7 +77,7 @@ pub(crate) fn try_once(
     });
     drop((call, others.unwrap().join().unwrap()));
     receiver.join().unwrap();
-    length
+    was_suspended
 }
 
 /// Sends four messages to the receiver. Also ends two lanes, which it has to finish meanwhile.

@@ -91,7 +91,7 @@ extern "C" fn on_trap(_: i32, _: *mut libc::siginfo_t, context: *mut libc::ucont
 
 /// Returns the address of each instruction of the last call, if that was stepped to its end.
 pub(crate) fn last_path() -> Vec<usize> {
-    PATH[..PATH_LEN.load(SeqCst)].iter().map(|address| address.load(SeqCst)).collect()
+    PATH.iter().take(PATH_LEN.load(SeqCst)).map(|address| address.load(SeqCst)).collect()
 }
 
 /// Tells the test that the stepped thread has stopped, and waits until the test lets it go on.
@@ -123,13 +123,12 @@ pub(crate) unsafe fn handle_traps(
     assert_eq!(status, 0);
 }
 
-/// Runs `call` on a thread, suspends that at a place, and runs `meanwhile`. Returns how many traps the call had, if it
-/// has ended before.
+/// Runs `call` on a thread, suspends that at a place, and runs `meanwhile`. False if the call has ended before.
 pub(crate) fn suspend(
     place: Place,
     call: &mut (dyn FnMut() + Send),
     meanwhile: impl FnOnce(),
-) -> Option<u64> {
+) -> bool {
     let mut socket = &SOCKETS.0;
     let (Place::After(steps) | Place::At { nth: steps, .. }) = place;
     STEPS_LEFT.store(steps, SeqCst);
@@ -144,7 +143,7 @@ pub(crate) fn suspend(
         let left = STEPS_LEFT.load(SeqCst);
         meanwhile();
         socket.write_all(&[0]).unwrap();
-        (left > 0).then(|| steps - left)
+        left == 0
     })
 }
 
