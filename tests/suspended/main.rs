@@ -26,7 +26,10 @@ use scene::{Receiving, try_once};
 use stepping::{Place, last_path};
 
 /// To step to each instruction of a call takes time in the square of their number. Breakpoints reach the later ones.
-const STEPPED_MAX: usize = 500;
+///
+/// An unoptimised build only steps. Its handler calls functions that the engine calls too, so it would hit the
+/// breakpoint itself, for ever.
+const STEPPED_MAX: usize = if cfg!(debug_assertions) { isize::MAX as usize } else { 500 };
 
 /// One test, since the process has one handler, and one thread is stepped at a time.
 #[test]
