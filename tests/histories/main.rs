@@ -21,6 +21,8 @@
 mod campaign;
 mod check;
 mod coverage;
+#[path = "../support/effort.rs"]
+mod effort;
 #[path = "../support/journal.rs"]
 mod journal;
 mod log;
@@ -79,7 +81,7 @@ fn run(family: &'static Family) {
         Some(seed) => campaign::print_history(family, seed),
         None => campaign::run(
             family,
-            setting("MAINSPRING_HISTORIES").unwrap_or(family.histories),
+            setting("MAINSPRING_HISTORIES").unwrap_or_else(|| effort::repeats(family.histories)),
             setting("MAINSPRING_FAILURES").unwrap_or(1),
         ),
     }

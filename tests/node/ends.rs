@@ -7,6 +7,7 @@ use mainspring::node::{ReachedError, Unreached};
 use mainspring::{Drive, Engine, Reason, SendTimeoutError, TrySendError};
 
 use super::support::{LONG, Nodes, connect, done, messages_of, pair, read_to_end};
+use crate::effort::repeats;
 
 #[test]
 fn a_topic_that_is_opened_has_the_subscriptions_that_wait_for_it() {
@@ -261,21 +262,21 @@ fn an_idle_outbox_keeps_no_drained_subscriber_open() {
 
 #[test]
 fn a_busy_outbox_loses_nothing_to_subscribers_that_drain() {
-    const MESSAGES: u32 = 100_000;
+    let count = repeats(100_000) as u32;
     let node = Nodes::new().start("here", &[]);
     let topic = node.topic_options().capacity(16).open::<Box<u32>>("messages").unwrap();
     let (mut receiver, mut outbox) = (topic.subscribe().unwrap(), node.engine().outbox());
     let workers = outbox.add_group(topic.group()).unwrap();
     thread::spawn(move || {
-        (0..MESSAGES).for_each(|it| outbox.send_next(workers, it.into()).unwrap());
+        (0..count).for_each(|it| outbox.send_next(workers, it.into()).unwrap());
     });
     let mut got = Vec::new();
-    while got.len() < MESSAGES as usize {
+    while got.len() < count as usize {
         got.push(receiver.recv_timeout(LONG).unwrap().1);
         let next = topic.subscribe().unwrap();
         drop(topic.drain(&receiver));
         got.extend(read_to_end(&mut std::mem::replace(&mut receiver, next)));
     }
     got.sort_unstable();
-    assert!(got.into_iter().map(|it| *it).eq(0..MESSAGES));
+    assert!(got.into_iter().map(|it| *it).eq(0..count));
 }

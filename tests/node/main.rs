@@ -5,6 +5,8 @@ mod basics;
 #[path = "../support/budget.rs"]
 mod budget;
 mod codecs;
+#[path = "../support/effort.rs"]
+mod effort;
 mod embedding;
 mod ends;
 mod faults;

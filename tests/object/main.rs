@@ -5,6 +5,8 @@ mod backlog;
 #[path = "../support/budget.rs"]
 mod budget;
 mod contracts;
+#[path = "../support/effort.rs"]
+mod effort;
 mod election;
 mod homes;
 mod model;

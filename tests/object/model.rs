@@ -5,6 +5,7 @@ use futures_util::stream::BoxStream;
 use mainspring::object::*;
 
 use super::support::*;
+use crate::effort::repeats;
 
 const OBJECTS: usize = 3;
 
@@ -23,7 +24,8 @@ fn drop_one<T>(rng: &mut fastrand::Rng, list: &mut Vec<T>) {
 
 #[test]
 fn each_reader_sees_a_subsequence_of_one_history() {
-    let seeds = std::env::var("MAINSPRING_SEEDS").map_or(100, |it| it.parse().unwrap());
+    let seeds =
+        std::env::var("MAINSPRING_SEEDS").map_or_else(|_| repeats(100), |it| it.parse().unwrap());
     let read: usize = (0..seeds).map(run).sum();
     assert!(read as u64 > 5 * seeds, "only {read} states were read");
 }

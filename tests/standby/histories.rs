@@ -5,6 +5,7 @@ use std::sync::mpsc;
 use mainspring::journal::{Error, StreamRefusal};
 
 use crate::disk;
+use crate::effort::repeats;
 use crate::machine::{
     Machine, book_in, finish, machines, order, orders, save_and_prune, serve, writer_of,
 };
@@ -183,7 +184,7 @@ fn random_history(seed: u64) -> usize {
 /// A seed decides the steps and the faults. The threads of the mirrors still race.
 #[test]
 fn random_histories_keep_each_confirmed_record_once() {
-    let seeds = std::env::var("MAINSPRING_EFFORT").map_or(100, |it| it.parse().unwrap());
+    let seeds = repeats(100);
     let confirmed: usize =
         (0..seeds).inspect(|seed| println!("seed {seed}")).map(random_history).sum();
     assert!(confirmed as u64 >= 5 * seeds, "{confirmed}");

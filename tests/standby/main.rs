@@ -6,6 +6,8 @@
 #[expect(dead_code, reason = "the tests of the plain journal need more of it")]
 #[path = "../journal/disk.rs"]
 mod disk;
+#[path = "../support/effort.rs"]
+mod effort;
 #[path = "../support/nats.rs"]
 mod nats;
 #[path = "../support/ports.rs"]

@@ -15,6 +15,8 @@
 
 mod breakpoint;
 mod calls;
+#[path = "../support/effort.rs"]
+mod effort;
 mod races;
 mod scene;
 #[path = "../support/skipped.rs"]
@@ -35,9 +37,13 @@ const STEPPED_MAX: usize = if cfg!(debug_assertions) { isize::MAX as usize } els
 #[test]
 fn a_suspended_call_stops_no_other_sender() {
     stepping::install();
+    let ways = [Receiving::Parked, Receiving::Polling, Receiving::Busy, Receiving::Merging];
+    let ways_per_call = effort::repeats(ways.len() as u64) as usize;
+    // With less effort, the calls share the ways among them.
+    let mut ways = ways.into_iter().cycle();
     for call in CALLS {
-        let ways = [Receiving::Parked, Receiving::Polling, Receiving::Busy, Receiving::Merging];
-        let counts = ways.map(|receiving| suspend_throughout(call, receiving));
+        let suspend = |receiving| suspend_throughout(call, receiving);
+        let counts: Vec<_> = ways.by_ref().take(ways_per_call).map(suspend).collect();
         println!("{}: {counts:?} suspensions", call.0);
         assert!(counts.iter().all(|&count| count > 0), "the call was never suspended");
     }

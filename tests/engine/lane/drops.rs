@@ -9,6 +9,7 @@ use std::thread;
 use mainspring::{Drive, Engine, Outbox, Receiver, Sender, Target, TryRecvError, parts};
 
 use crate::support::parcel::{Ledger, Parcel};
+use crate::support::repeats;
 
 /// One end of each kind, with values under way.
 struct Ends<T: Send + 'static> {
@@ -283,7 +284,7 @@ fn an_iterator_that_panics_has_sent_what_it_yielded() {
 /// comes back, or is dropped by the drain: once.
 #[test]
 fn receivers_that_leave_while_threads_send_lose_nothing() {
-    let rounds = if cfg!(debug_assertions) { 100 } else { 3_000 };
+    let rounds = repeats(if cfg!(debug_assertions) { 100 } else { 3_000 }) as usize;
     for round in 0..rounds {
         let engine = Engine::builder().capacity(1 << (round % 4)).inbox(2).build().unwrap();
         let ledger = Ledger::new(PARCELS);

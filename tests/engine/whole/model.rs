@@ -22,14 +22,15 @@ mod world;
 use proptest::prelude::ProptestConfig;
 use proptest::test_runner::{FileFailurePersistence, TestCaseError, TestError, TestRunner};
 
-use crate::support::parcel;
+use crate::support::{parcel, repeats};
 use op::{Op, Setup};
 use world::replay;
 
 /// Goal: O1 to O5 and the whole single-threaded behaviour. Method: see above.
 #[test]
 fn every_schedule_keeps_the_promises() {
-    let cases = std::env::var("MAINSPRING_CASES").map_or(400, |cases| cases.parse().unwrap());
+    let cases = std::env::var("MAINSPRING_CASES")
+        .map_or_else(|_| repeats(400) as u32, |cases| cases.parse().unwrap());
     let kept = FileFailurePersistence::Direct("tests/engine/whole/model/regressions.txt");
     let config = ProptestConfig {
         cases,

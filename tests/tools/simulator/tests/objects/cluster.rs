@@ -15,6 +15,8 @@ use mainspring::object::*;
 use simulator::member::Member;
 use simulator::{Network, World};
 
+use crate::effort::repeats;
+
 const STEP: Duration = Duration::from_millis(20);
 /// How many bytes a stream holds.
 const WINDOW: usize = 32 << 10;
@@ -24,7 +26,7 @@ pub fn ready<S: Stream + Unpin>(stream: &mut S) -> Option<S::Item> {
 }
 
 pub fn seeds(usual: u64) -> std::ops::Range<u64> {
-    0..std::env::var("MAINSPRING_SEEDS").map_or(usual, |it| it.parse().unwrap())
+    0..std::env::var("MAINSPRING_SEEDS").map_or_else(|_| repeats(usual), |it| it.parse().unwrap())
 }
 
 pub struct Cluster {
