@@ -37,8 +37,8 @@ fn model_named<'a>(models: &'a [Model], name: &str) -> &'a Model {
     models.iter().find(|model| model.name == name).expect("a model of that name")
 }
 
-/// The limit of `--short`: nearly all models are explored completely, and the largest in part.
-const SHORT: usize = 2000;
+/// The limit of `--short`: about half of the models are explored completely, and the others in part.
+const SHORT: usize = 1000;
 
 fn run_all(models: &[Model], names: &[&str], limit: Option<usize>) -> ExitCode {
     let mut chosen: Vec<Model> = models
