@@ -4,7 +4,7 @@
 //! ```text
 //! cargo loom                     all models, each in a process of its own
 //! cargo loom -- NAME…            the models whose names contain one of these
-//! cargo loom -- --short          all models, each up to 2,000 executions
+//! cargo loom -- --short          all models, each up to 1,000 executions
 //! cargo loom -- --list           the names of the models
 //! cargo loom -- --weaken [SITE…] weakens each ordering of the source in turn; some model has to fail
 //! cargo loom -- --weaken-known   the same, with the models that failed in the last whole run
@@ -23,6 +23,7 @@ fn main() {}
 mod accounts;
 #[cfg(loom)]
 mod backlog;
+#[cfg(loom)]
 mod barriers;
 #[cfg(loom)]
 mod clock;

@@ -39,7 +39,7 @@ fn a_suspended_call_stops_no_other_sender() {
     stepping::install();
     let ways = [Receiving::Parked, Receiving::Polling, Receiving::Busy, Receiving::Merging];
     let ways_per_call = effort::repeats(ways.len() as u64) as usize;
-    // With less effort, the calls share the ways among them.
+    // With a low `MAINSPRING_EFFORT`, each call meets only some of these receivers, and the next call meets others.
     let mut ways = ways.into_iter().cycle();
     for call in CALLS {
         let suspend = |receiving| suspend_throughout(call, receiving);
