@@ -141,7 +141,7 @@ fn two_cannot_forward_one_number() {
     let (second, other) = other.join().unwrap();
     reach(if result.is_ok() { "the first" } else { "the second" });
     assert_eq!(result.is_ok(), other.is_err());
-    let error = result.err().or(other.err()).unwrap();
+    let error = result.and(other).unwrap_err();
     assert_eq!((error.value, error.reason), (1, ForwardReason::Duplicate));
     drop((first, second));
     follower.run_until_idle();

@@ -16,6 +16,8 @@
 //!
 //! Without `--cfg loom` this program is empty.
 
+#![cfg_attr(loom, expect(clippy::print_stdout, reason = "this program reports its own results"))]
+
 #[cfg(not(loom))]
 fn main() {}
 

@@ -39,11 +39,13 @@ models! {
     a_waiter_for_progress_ends_after_a_reservation, 2, 100;
 }
 
+type Numbered = (Seq, u64);
+
 /// Sends the values with `send_stamped` on a thread of its own. Returns each with the number that the sender was told.
 fn stamp<const N: usize>(
     mut tx: Sender<u64>,
     values: [u64; N],
-) -> thread::JoinHandle<([(Seq, u64); N], Sender<u64>)> {
+) -> thread::JoinHandle<([Numbered; N], Sender<u64>)> {
     thread::spawn(move || (values.map(|value| (tx.send_stamped(value).unwrap(), value)), tx))
 }
 

@@ -359,7 +359,7 @@ fn a_read_point_is_where_states_are_kept() {
     });
     let helper = thread::spawn({
         let (clock, pins) = (clock.clone(), pins.clone());
-        move || drop(pins.view(&clock))
+        move || _ = pins.view(&clock)
     });
     let (_, at) = pins.acquire(&clock, Seq::ZERO).unwrap();
     let kept = pruner.join().unwrap();
@@ -401,7 +401,7 @@ fn a_helped_reader_sees_what_its_helper_saw() {
     });
     let helper = thread::spawn({
         let (clock, pins) = (clock.clone(), pins.clone());
-        move || drop(pins.view(&clock))
+        move || _ = pins.view(&clock)
     });
     let (_, at) = pins.acquire(&clock, Seq::ZERO).unwrap();
     if at == Seq::new(1) {

@@ -45,6 +45,15 @@
 //!
 #![cfg_attr(doc, doc = include_str!("links.md"), doc = include_str!("../docs/features.md"))]
 #![cfg_attr(docsrs, feature(doc_cfg))]
+#![cfg_attr(
+    loom,
+    expect(
+        clippy::absurd_extreme_comparisons,
+        clippy::reversed_empty_ranges,
+        clippy::unnecessary_min_or_max,
+        reason = "many limits are 0 or 1 in a model; the ordinary build checks the real ones"
+    )
+)]
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
