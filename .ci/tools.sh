@@ -39,7 +39,7 @@ has_semver_checks() { cargo semver-checks --version >/dev/null 2>&1; }
 # sanitized ALIAS ARGUMENT...: runs `tsan` or `asan`. The tests do less than usual, since a sanitized run is ten to
 # fifty times slower. They hardly wait, so one runs on each core. The suppressions need the names of inlined calls.
 sanitized() {
-    MAINSPRING_SOAK=100000 MAINSPRING_EFFORT=10 MAINSPRING_CASES=40 PROPTEST_RNG_SEED=1 RUST_TEST_THREADS=$(nproc) \
+    MAINSPRING_SOAK=100000 MAINSPRING_EFFORT=10 MAINSPRING_CASES=40 RUST_TEST_THREADS=$(nproc) \
         CARGO_PROFILE_DEV_DEBUG=line-tables-only cargo +nightly "$@"
 }
 

@@ -319,7 +319,7 @@ fn a_subscription_follows_a_node_that_was_held_for_down() {
             relay.lose(loss);
             way_back.lose(loss);
             std::thread::sleep(Duration::from_millis(if loss > 0 {
-                fastrand::u64(150..350)
+                150 + 22 * round
             } else {
                 600
             }));

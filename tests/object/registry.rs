@@ -56,7 +56,7 @@ fn write(exchange: &Exchange, next: &AtomicU64, current: &AtomicU64) {
         let objects = (0..WAVE).map(|_| next.fetch_add(1, Relaxed));
         let objects = objects.inspect(|&object| current.store(object, Relaxed));
         let mut wave: Vec<_> = objects.map(|object| (object, create(exchange, object))).collect();
-        fastrand::shuffle(&mut wave);
+        fastrand::Rng::with_seed(wave[0].0).shuffle(&mut wave);
         for (object, contracts) in wave {
             current.store(object, Relaxed);
             assert_eq!(look_up(exchange, object), Some(object));

@@ -118,7 +118,8 @@ fn a_closed_engine_ends_the_exchange_at_the_next_state() {
 
 #[test]
 fn a_reader_finds_each_object_while_others_come_and_go() {
-    for _ in 0..10 {
+    for seed in 0..10 {
+        let [mut changes, mut reads] = [seed, !seed].map(fastrand::Rng::with_seed);
         let exchange = Exchange::new();
         let name = |object: u64| ObjectDescriptor::new(["tag"], object).unwrap();
         let create = |object| exchange.object_observe_contract(name(object)).build();
@@ -131,12 +132,12 @@ fn a_reader_finds_each_object_while_others_come_and_go() {
             let changing = scope.spawn(|| {
                 for object in (40..2000).step_by(2) {
                     observers.extend([create(object), create(object + 1)]);
-                    drop(observers.swap_remove(fastrand::usize(..observers.len())));
+                    drop(observers.swap_remove(changes.usize(..observers.len())));
                 }
             });
             for object in (20..40).cycle().take_while(|_| !changing.is_finished()) {
                 assert_eq!(number(&exchange.state(&name(object)).unwrap()), object);
-                assert_eq!(exchange.state(&name(fastrand::u64(40..2000))), None);
+                assert_eq!(exchange.state(&name(reads.u64(40..2000))), None);
             }
         });
         // A second contract finds the object of the first.

@@ -192,7 +192,7 @@ fn check_surveys(actions: Vec<Action>) {
 }
 
 proptest! {
-    #![proptest_config(seeded())]
+    #![proptest_config(seeded(256))]
 
     #[test]
     fn a_request_is_resent_exactly_when_due_and_answered_once(actions in actions()) {

@@ -1,5 +1,8 @@
 //! Sockets whose waits are bounded, addresses, certificates, and a peer that writes its bytes by hand.
 
+#[path = "../support/properties.rs"]
+mod properties;
+
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -8,6 +11,8 @@ use std::time::Duration;
 
 use mainspring::sp::{ConfigOption, Fault, Protocol, Session, Socket, Stats, Tls};
 use tempfile::TempDir;
+
+pub(crate) use properties::seeded;
 
 /// Only a failing test waits this long.
 pub(crate) const LONG: Duration = Duration::from_secs(40);
@@ -186,10 +191,4 @@ pub(crate) fn assert_closed(mut stream: impl Read) {
     if let Err(error) = stream.read_to_end(&mut Vec::new()) {
         assert_eq!(error.kind(), ErrorKind::ConnectionReset);
     }
-}
-
-/// The settings of a property test: the same cases in every run.
-pub(crate) fn seeded() -> proptest::test_runner::Config {
-    let rng_seed = proptest::test_runner::RngSeed::Fixed(1);
-    proptest::test_runner::Config { rng_seed, failure_persistence: None, ..Default::default() }
 }

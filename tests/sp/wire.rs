@@ -86,7 +86,7 @@ fn a_websocket_decodes_few_frames_in_one_call() {
 }
 
 proptest! {
-    #![proptest_config(seeded())]
+    #![proptest_config(seeded(256))]
 
     #[test]
     fn messages_survive_any_pieces(

@@ -274,6 +274,27 @@ impl<T: Send + 'static> EventReader<T> {
         }
     }
 
+    /// Returns the next event, and whether no message or notice can follow it.
+    fn look_for_event(&mut self) -> (Option<Next>, bool) {
+        // First the flag and the clock, then the look: see the module's documentation.
+        let closed = self.is_closed();
+        let now = self.now();
+        if self.find_run() {
+            return (Some(Next::Message), false);
+        }
+        if self.may_take_notice() {
+            return (Some(Next::Notice), false);
+        }
+        if self.last_notice.is_some() {
+            return (Some(Next::Closed), true);
+        }
+
+        let (now, closed) = self.cap_to_dependencies(now, closed);
+        let joined = || self.runs.inbox().joined_at().map_or(now, Seq::new);
+        let has_moved = now > self.last_seq && now > joined() && !self.last_clock_returned;
+        (if has_moved { Some(Next::Clock(now)) } else { closed.then_some(Next::Closed) }, closed)
+    }
+
     /// Up to where the receiver has received everything that was meant for it.
     pub(super) fn caught_up_to(&mut self) -> Seq {
         // First the clock, then the look: see the module's documentation.
@@ -355,28 +376,14 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         if (self.runs.has_more() || self.runs.has_pending()) && self.find_run() {
             return Some(Next::Message);
         }
-        // First the flag and the clock, then the look: see the module's documentation.
-        let closed = self.is_closed();
-        let now = self.now();
-        if self.find_run() {
-            return Some(Next::Message);
-        }
-        if self.may_take_notice() {
-            return Some(Next::Notice);
-        }
-        if self.last_notice.is_some() {
-            return Some(Next::Closed);
-        }
-
-        let (now, closed) = self.cap_to_dependencies(now, closed);
-        let joined = || self.runs.inbox().joined_at().map_or(now, Seq::new);
-        let has_moved = now > self.last_seq && now > joined() && !self.last_clock_returned;
-        // A message that a sweep has numbered is the better answer than the clock before it.
-        if has_moved && self.shard.request_pass_for_reserved() && self.find_run() {
-            return Some(Next::Message);
+        let (mut next, mut closed) = self.look_for_event();
+        // A message that a sweep has numbered is the better answer than the clock before it. The pass can also move
+        // the clock, so the whole look is repeated.
+        if matches!(next, Some(Next::Clock(_))) && self.shard.request_pass_for_reserved() {
+            (next, closed) = self.look_for_event();
         }
         self.last_clock_returned |= closed;
-        if has_moved { Some(Next::Clock(now)) } else { closed.then_some(Next::Closed) }
+        next
     }
 
     #[inline(always)]

@@ -6,9 +6,8 @@
 //! before, increasing for each receiver, and no message late after a clock. It predicts exactly: full, closed, empty,
 //! what comes back in errors, lengths and the moment of each drop.
 //!
-//! `MAINSPRING_CASES=20000 cargo test --test engine model::` runs more cases. A failure is shrunk and printed as the
-//! setup and the steps, which [`replay`] takes as they are. Its seed is kept in `model/regressions.txt`
-//! and tried first from then on.
+//! Each run tries the same cases. `MAINSPRING_SEED=7 MAINSPRING_CASES=20000 cargo test --test engine model::` tries
+//! others. A failure is shrunk and printed as the setup and the steps, which [`replay`] takes as they are.
 
 mod ends;
 mod history;
@@ -20,24 +19,16 @@ mod sending;
 mod world;
 
 use proptest::prelude::ProptestConfig;
-use proptest::test_runner::{FileFailurePersistence, TestCaseError, TestError, TestRunner};
+use proptest::test_runner::{TestCaseError, TestError, TestRunner};
 
-use crate::support::{parcel, repeats};
+use crate::support::{parcel, repeats, seeded};
 use op::{Op, Setup};
 use world::replay;
 
 /// Goal: O1 to O5 and the whole single-threaded behaviour. Method: see above.
 #[test]
 fn every_schedule_keeps_the_promises() {
-    let cases = std::env::var("MAINSPRING_CASES")
-        .map_or_else(|_| repeats(400) as u32, |cases| cases.parse().unwrap());
-    let kept = FileFailurePersistence::Direct("tests/engine/whole/model/regressions.txt");
-    let config = ProptestConfig {
-        cases,
-        failure_persistence: Some(Box::new(kept)),
-        max_shrink_iters: 20_000,
-        ..ProptestConfig::default()
-    };
+    let config = ProptestConfig { max_shrink_iters: 20_000, ..seeded(repeats(400) as u32) };
     let result = TestRunner::new(config).run(&op::schedule(), |(setup, ops)| {
         replay(setup, &ops);
         Ok::<(), TestCaseError>(())
@@ -124,6 +115,71 @@ fn a_pass_of_the_engine_numbers_what_another_shard_has_left() {
         Op::CaughtUpTo { rx: 1 },
         Op::Pass,
         Op::CaughtUpTo { rx: 1 },
+    ];
+    replay(setup, &ops);
+}
+
+/// Goal: a second message takes the fast path beside receivers without a sender. Method: by hand.
+#[test]
+fn a_receiver_without_a_sender_does_not_disturb_the_fast_path() {
+    let setup = Setup { capacity: 1, inbox: 1, callers: true, start: 0, settle: false, ending: 0 };
+    let receiver = Op::Receiver { boxed: false, capacity: 1, inbox: 1 };
+    let (send, receive) = (Op::Send { tx: 0 }, Op::TryRecv { rx: 0 });
+    replay(
+        setup,
+        &[receiver, Op::Sender { rx: 0 }, receiver, receiver, send, receive, send, receive],
+    );
+}
+
+/// Goal: no clock follows `Closed`. Method: by hand, a batch finds a receiver closed, and then the clock moves.
+#[test]
+fn a_receiver_that_has_said_closed_in_a_batch_tells_no_further_clock() {
+    let setup = Setup { capacity: 1, inbox: 1, callers: false, start: 0, settle: false, ending: 0 };
+    let receiver = Op::Receiver { boxed: false, capacity: 1, inbox: 1 };
+    let ops = [
+        receiver,
+        Op::Outbox,
+        Op::Add { out: 0, rx: 0 },
+        receiver,
+        Op::Add { out: 0, rx: 1 },
+        Op::Remove { out: 0, target: 1 },
+        Op::Pass,
+        Op::TryRecvBatch { rx: 1, max: 1 },
+        Op::OutSend { out: 0, target: 6 },
+        Op::Pass,
+        Op::TryRecvEvent { rx: 1 },
+    ];
+    replay(setup, &ops);
+}
+
+/// Goal: a receiver is told the last move of the clock. Method: by hand, the call finds a reserved number in its shard,
+/// and the pass that it runs for that numbers a further message of another receiver.
+#[test]
+fn the_clock_of_an_event_includes_the_pass_of_its_own_call() {
+    let setup = Setup { capacity: 1, inbox: 1, callers: true, start: 0, settle: false, ending: 0 };
+    let ops = [
+        Op::Receiver { boxed: false, capacity: 1, inbox: 1 },
+        Op::Receiver { boxed: false, capacity: 2, inbox: 1 },
+        Op::Sender { rx: 1 },
+        Op::Clone { tx: 0 },
+        Op::Sender { rx: 2 },
+        Op::DropSender { tx: 0 },
+        Op::Sender { rx: 0 },
+        Op::Outbox,
+        Op::Send { tx: 0 },
+        Op::Pass,
+        Op::Sender { rx: 1 },
+        Op::Send { tx: 5 },
+        Op::Add { out: 0, rx: 5 },
+        Op::Add { out: 0, rx: 2 },
+        Op::Send { tx: 2 },
+        Op::DropOutbox { out: 0 },
+        Op::Send { tx: 0 },
+        Op::Send { tx: 3 },
+        Op::TryRecv { rx: 2 },
+        Op::TryRecv { rx: 2 },
+        Op::Stamped { tx: 1 },
+        Op::TryRecvEvent { rx: 0 },
     ];
     replay(setup, &ops);
 }

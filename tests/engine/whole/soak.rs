@@ -14,8 +14,8 @@
 //! - Drops: as many as there were messages.
 //!
 //! `MAINSPRING_SOAK=1000000000 cargo test --release --test engine soak::` sends that many messages;
-//! `MAINSPRING_SOAK_MINUTES=10` begins new rounds, each of another form, for that time; `MAINSPRING_SEED` repeats the
-//! random choices of a run (not its interleaving); `MAINSPRING_BARRIER=fence` selects the other form of the barrier.
+//! `MAINSPRING_SOAK_MINUTES=10` begins new rounds, each of another form, for that time; `MAINSPRING_SEED` makes other
+//! random choices (it does not fix the interleaving); `MAINSPRING_BARRIER=fence` selects the other form of the barrier.
 
 mod author;
 mod broadcasts;
@@ -24,7 +24,6 @@ mod stages;
 
 use std::collections::HashMap;
 use std::env;
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -244,8 +243,7 @@ fn a_soak_keeps_every_promise() {
 }
 
 fn seed() -> u64 {
-    env::var("MAINSPRING_SEED")
-        .map_or_else(|_| RandomState::new().build_hasher().finish(), |seed| seed.parse().unwrap())
+    env::var("MAINSPRING_SEED").map_or(1, |seed| seed.parse().unwrap())
 }
 
 fn soak(messages: u64, seed: u64, random: &mut Rng, under_way: bool) {

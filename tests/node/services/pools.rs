@@ -256,10 +256,10 @@ fn no_job_that_is_given_back_counts_as_finished() {
         let (mut inbox, theirs) = (worker(there, "a", 64), there.topic::<u32>("jobs").unwrap());
         let mut publisher = jobs.publisher();
         thread::spawn(move || (0..JOBS).for_each(|job| publisher.send(job).unwrap()));
-        for _ in 0..JOBS {
+        for job in 0..JOBS {
             let (seq, _) = inbox.recv_timeout(LONG).unwrap();
             // The thread wakes while the node deals with the job before, also on a single core.
-            thread::sleep(Duration::from_micros(fastrand::u64(..20)));
+            thread::sleep(Duration::from_micros(u64::from(job % 20)));
             assert!(theirs.give_back(&inbox, seq));
         }
         done(jobs.flush());

@@ -311,11 +311,7 @@ pub(crate) fn replay(roomy: bool, start: u64, ops: &[Op]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig {
-        cases: std::env::var("MAINSPRING_CASES").map_or(600, |cases| cases.parse().unwrap()),
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    })]
+    #![proptest_config(crate::support::seeded(600))]
 
     /// Goal: the rules of forwarding, exactly. Method: see above.
     #[test]
