@@ -1,4 +1,7 @@
 //! Tables and lists return the memory of a peak. Each one keeps a little, so that a small one never allocates again.
+//! In a [`DenseSlab`], a peak does not slow down later walks either.
+
+use std::ops::{Index, IndexMut};
 
 use slab::Slab;
 
@@ -50,5 +53,139 @@ impl Cleanup {
     pub(crate) fn restart(&self, len: usize) {
         self.drops.set(0);
         self.len.set(len as u64);
+    }
+}
+
+/// A table with stable keys, in which a walk over all entries passes no vacant place.
+///
+/// A plain `Slab` keeps the places of its peak for as long as one late entry lives, and each walk reads all of them.
+/// This one also lists its keys without gaps. A look-up by key does not read that list. A removal changes the order of
+/// the remaining entries.
+pub(crate) struct DenseSlab<E> {
+    entries: Slab<Listed<E>>,
+    /// The key of each entry, once.
+    keys: Vec<usize>,
+}
+
+struct Listed<E> {
+    entry: E,
+    /// Where `keys` has the entry's key.
+    place: usize,
+}
+
+impl<E> Default for DenseSlab<E> {
+    fn default() -> Self {
+        Self { entries: Slab::new(), keys: Vec::new() }
+    }
+}
+
+impl<E> DenseSlab<E> {
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
+        self.keys.len()
+    }
+
+    pub(crate) fn contains(&self, key: usize) -> bool {
+        self.entries.contains(key)
+    }
+
+    #[inline]
+    pub(crate) fn get(&self, key: usize) -> Option<&E> {
+        self.entries.get(key).map(|listed| &listed.entry)
+    }
+
+    #[inline]
+    pub(crate) fn get_mut(&mut self, key: usize) -> Option<&mut E> {
+        self.entries.get_mut(key).map(|listed| &mut listed.entry)
+    }
+
+    /// Returns the keys of all entries.
+    #[inline]
+    pub(crate) fn keys(&self) -> &[usize] {
+        &self.keys
+    }
+
+    #[inline]
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (usize, &E)> {
+        self.keys.iter().map(|&key| (key, &self[key]))
+    }
+
+    #[inline]
+    pub(crate) fn values(&self) -> impl Iterator<Item = &E> {
+        self.keys.iter().map(|&key| &self[key])
+    }
+
+    /// Calls `visit` with the key of each entry, and with the entry.
+    pub(crate) fn for_each_mut(&mut self, mut visit: impl FnMut(usize, &mut E)) {
+        for &key in &self.keys {
+            visit(key, &mut self.entries[key].entry);
+        }
+    }
+
+    /// Adds an entry, and returns its key. That can be the key of an entry that was removed.
+    pub(crate) fn insert(&mut self, entry: E) -> usize {
+        if self.entries.capacity() == 0 {
+            // Many tables have one entry, and an empty one would grow to four.
+            self.entries.reserve_exact(1);
+            self.keys.reserve_exact(1);
+        }
+        let key = self.entries.insert(Listed { entry, place: self.keys.len() });
+        self.keys.push(key);
+        key
+    }
+
+    /// Removes an entry, and frees the memory of a peak as far as the other keys allow. Panics if the key is vacant.
+    pub(crate) fn remove(&mut self, key: usize) -> E {
+        let Listed { entry, place } = self.entries.remove(key);
+        self.keys.swap_remove(place);
+        if let Some(&moved) = self.keys.get(place) {
+            self.entries[moved].place = place;
+        }
+        if shrink_table(&mut self.entries) {
+            shrink_list(&mut self.keys, 0);
+        }
+        entry
+    }
+}
+
+impl<E> Index<usize> for DenseSlab<E> {
+    type Output = E;
+
+    #[inline(always)]
+    fn index(&self, key: usize) -> &E {
+        &self.entries[key].entry
+    }
+}
+
+impl<E> IndexMut<usize> for DenseSlab<E> {
+    #[inline(always)]
+    fn index_mut(&mut self, key: usize) -> &mut E {
+        &mut self.entries[key].entry
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn keys_stay_valid_and_a_walk_finds_each_entry_once() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut table = DenseSlab::default();
+        let mut model = BTreeMap::new();
+        for len in [1, 0, 600, 3, 40, 700, 0, 2] {
+            while model.len() < len {
+                let value = random.u32(..);
+                assert_eq!(model.insert(table.insert(value), value), None);
+            }
+            while model.len() > len {
+                let key = table.keys()[random.usize(..table.len())];
+                assert_eq!(Some(table.remove(key)), model.remove(&key));
+            }
+            assert_eq!(table.len(), len);
+            assert_eq!(BTreeMap::from_iter(table.iter().map(|(key, value)| (key, *value))), model);
+        }
     }
 }

@@ -113,7 +113,7 @@ impl State {
     fn free_passed(&mut self, id: usize) -> Option<Holder> {
         let lane = &mut self.lanes[id];
         let (mut index, mut slowest) = (NO_INDEX, None);
-        for (_, member) in &self.members {
+        for member in self.members.values() {
             if index == lane.spans.first_index() {
                 break;
             }
@@ -136,7 +136,7 @@ impl GroupBacklog {
             (lane.spans.first_index(), lane.spans.index_at(skip_to - 1) + 1);
         let lost_before = self.announce_loss(kept_from);
 
-        for (_, member) in &*members {
+        for member in members.values() {
             let is_safe = |hold: &Hold| {
                 hold.is_firm || hold.index > oldest && hold.index >= member.lapped_until
             };
@@ -149,10 +149,11 @@ impl GroupBacklog {
             }
         }
         self.limit_loss(lost_before.max(kept_from));
-        for (_, member) in members.iter_mut().filter(|(_, member)| member.cursor.head().0 <= oldest)
-        {
-            member.lapped_until = records.end;
-        }
+        members.for_each_mut(|_, member| {
+            if member.cursor.head().0 <= oldest {
+                member.lapped_until = records.end;
+            }
+        });
         lane.spans.free_below(kept_from);
     }
 }

@@ -131,7 +131,7 @@ impl GroupBacklog {
         state.records.forget_below(read_below);
         if is_full {
             if state.skipping > 0 && state.detached > 0 {
-                (0..state.members.capacity()).for_each(|member| state.note_cuts(member));
+                (0..state.members.len()).for_each(|nth| state.note_cuts(state.members.keys()[nth]));
             }
             let State { records, lanes, .. } = state;
             records
@@ -150,10 +150,12 @@ impl GroupBacklog {
     pub(super) fn free_memory(&self, state: &mut State) {
         if !state.is_preallocated && state.records.shrink_to(2 * self.runs_min) {
             let read_below = state.lowest_head();
-            for (_, lane) in state.lanes.iter_mut().filter(|(_, lane)| lane.call.is_none()) {
-                lane.spans.free_below(read_below);
-                lane.spans.shrink_to(2 * self.runs_min);
-            }
+            state.lanes.for_each_mut(|_, lane| {
+                if lane.call.is_none() {
+                    lane.spans.free_below(read_below);
+                    lane.spans.shrink_to(2 * self.runs_min);
+                }
+            });
         }
     }
 }
@@ -162,7 +164,7 @@ impl State {
     pub(super) fn lowest_head(&self) -> u64 {
         let unread =
             |member: &super::Member| Some(member.cursor.head().0).filter(|&head| head < member.end);
-        self.members.iter().filter_map(|(_, member)| unread(member)).min().unwrap_or(NO_INDEX)
+        self.members.values().filter_map(unread).min().unwrap_or(NO_INDEX)
     }
 
     /// From the last member to the first, so that one which is detached changes no place that is still to come.

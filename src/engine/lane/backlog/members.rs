@@ -13,7 +13,7 @@ use super::cursor::Cursor;
 use super::released::Released;
 use super::{GroupBacklog, Inboxes, IsPassDue, LaneEntry, LaneSource, NO_INDEX, State};
 use crate::engine::lane::inbox::{FormerMember, Inbox, Lost, Queued, Run};
-use crate::sync::{Arc, shrink_list, shrink_table};
+use crate::sync::{Arc, is_sparse};
 
 /// A membership, as the lock protects it.
 pub(super) struct Member {
@@ -124,8 +124,8 @@ impl State {
         if self.is_abandoned && self.open_lanes == 0 {
             let stays_open =
                 |member: &Member| !member.has_left() && !member.inbox.takes_no_source();
-            let open = self.members.iter().filter(|(_, member)| stays_open(member));
-            let cursors: Vec<_> = open.map(|(_, member)| member.cursor.clone()).collect();
+            let open = self.members.values().filter(|member| stays_open(member));
+            let cursors: Vec<_> = open.map(|member| member.cursor.clone()).collect();
             cursors.iter().for_each(|cursor| cursor.end_locked(self, inboxes));
         }
     }
@@ -196,9 +196,8 @@ impl Cursor {
         let tail_of = |lane: &LaneEntry| (lane.serial, lane.source.state.published().0);
         let (sources, hidden): (_, Vec<_>) =
             earlier.map(|lane| (lane.source.clone(), tail_of(lane))).unzip();
-        if state.members.capacity() == 0 {
-            // Many groups have one member, and an empty table would grow to four.
-            state.members.reserve_exact(1);
+        if state.attached.capacity() == 0 {
+            // Many groups have one member, and an empty list would grow to four.
             state.attached.reserve_exact(1);
         }
         let id = state.members.insert(Member {
@@ -352,8 +351,8 @@ impl Cursor {
         backlog.set_end(state, id);
         state.detached -= usize::from(state.members.remove(id).bookmark.is_some());
         state.skipping -= usize::from(self.skips());
-        if shrink_table(&mut state.members) {
-            shrink_list(&mut state.attached, state.members.len());
+        if is_sparse(state.members.len(), state.attached.capacity()) {
+            state.attached.shrink_to(state.members.len());
         }
         state.free_unwanted_lanes();
         backlog.pass_calls_on(state, id, NO_INDEX)

@@ -52,14 +52,12 @@ pub(crate) use reports::LaneView;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::OnceLock;
 
-use slab::Slab;
-
 use super::inbox::{Inbox, InboxWriter};
 use super::newest::Newest;
 use super::ring::AnyLane;
 use super::state::LaneState;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
-use crate::sync::{Arc, Count, Guard, LineAligned, Mutex, lock_spinning};
+use crate::sync::{Arc, Count, DenseSlab, Guard, LineAligned, Mutex, lock_spinning};
 use lanes::{Call, LaneEntry};
 use members::{Attached, Member};
 use records::Records;
@@ -114,8 +112,8 @@ pub(crate) struct GroupBacklog {
 struct State {
     records: Records,
     attached: Vec<Attached>,
-    lanes: Slab<LaneEntry>,
-    members: Slab<Member>,
+    lanes: DenseSlab<LaneEntry>,
+    members: DenseSlab<Member>,
     /// How many of the members are skipping ones.
     skipping: usize,
     /// How many have begun, and not ended.
@@ -198,7 +196,7 @@ impl GroupBacklog {
     pub(crate) fn preallocate(&self) {
         let state = &mut *self.lock();
         if !std::mem::replace(&mut state.is_preallocated, true) {
-            state.lanes.iter_mut().for_each(|(_, lane)| lane.spans.reserve(self.capacity));
+            state.lanes.for_each_mut(|_, lane| lane.spans.reserve(self.capacity));
             self.reserve_records(state);
         }
     }
@@ -209,7 +207,7 @@ impl GroupBacklog {
         self.preallocate();
         let state = &mut *self.lock();
         if state.skipping > 0 {
-            state.members.iter_mut().for_each(|(_, member)| member.reserve_cuts());
+            state.members.for_each_mut(|_, member| member.reserve_cuts());
         }
         self.capacity
     }

@@ -42,13 +42,7 @@ impl GroupBacklog {
         let (all, streams) =
             if self.is_of_follower || is_pass_due() { (usize::MAX, 0) } else { (0, usize::MAX) };
         let streams = state.streams.iter().take(streams).map(|&id| &state.lanes[id]);
-        state
-            .lanes
-            .iter()
-            .take(all)
-            .map(|(_, lane)| lane)
-            .chain(streams)
-            .filter(|lane| lane.is_behind())
+        state.lanes.values().take(all).chain(streams).filter(|lane| lane.is_behind())
     }
 
     /// Returns the lanes with messages that are not handed out.
@@ -113,7 +107,7 @@ impl Cursor {
                     add(LaneCounts { sent: len.into(), assigned: len.into(), received: 0 });
                 });
             } else if has_gaps || !member.hidden.is_empty() {
-                for (_, lane) in &state.lanes {
+                for lane in state.lanes.values() {
                     let Some(counts) = member.counts_in(lane) else { continue };
                     let end = counts.sent.min(lane.spans.assigned);
                     add(LaneCounts { sent: end, assigned: end, ..counts });
@@ -151,7 +145,7 @@ impl Cursor {
                     capacity: self.backlog.capacity,
                 })
             };
-            state.lanes.iter().filter_map(|(_, lane)| view(lane)).collect()
+            state.lanes.values().filter_map(view).collect()
         })
     }
 
@@ -197,8 +191,7 @@ impl GroupLane {
     pub(crate) fn slowest(&self) -> Option<(Arc<Cursor>, u64)> {
         let state = self.backlog.lock();
         let lane = &state.lanes[self.id];
-        let members =
-            state.members.iter().map(|(_, member)| member).filter(|it| it.cursor.has_begun());
+        let members = state.members.values().filter(|it| it.cursor.has_begun());
         let positions =
             members.filter_map(|member| Some((&member.cursor, member.counts_in(lane)?.received)));
         let slowest = positions

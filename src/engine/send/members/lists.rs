@@ -7,7 +7,7 @@ use super::{MemberOptions, Selectable};
 use crate::engine::lane::{Cursor, ExplicitSeqs};
 use crate::engine::receive::Endpoint;
 use crate::engine::wait::Parker;
-use crate::sync::{Arc, Cleanup};
+use crate::sync::{Arc, Cleanup, shrink_list};
 
 /// A group remembers one change for so many members. After more changes, an outbox can afford to read all members.
 const MEMBERS_PER_CHANGE: usize = 8;
@@ -177,6 +177,12 @@ impl MemberLists {
         for receiver_id in Vec::from_iter(closed.map(|member| member.endpoint.id)) {
             self.remove(receiver_id);
         }
+    }
+
+    /// Removes the parkers of outboxes that no longer send to the group, so that no later call reads them.
+    pub(super) fn forget_dropped_outboxes(&mut self) {
+        self.outbox_parkers.retain(|parker| parker.strong_count() > 0);
+        shrink_list(&mut self.outbox_parkers, 0);
     }
 
     /// Notes a member that has left.
