@@ -27,6 +27,7 @@ models! {
     a_leave_beside_a_pass_goes_by_the_sends, 2, 100;
     a_wait_for_a_job_ends_when_it_is_done, 2, 80;
     a_wait_for_a_job_fails_when_its_worker_ends, 2, 25;
+    a_wait_learns_of_a_job_that_is_taken_meanwhile, 2, 25;
     a_wait_fails_for_what_a_removed_member_passes_over, 2, 40;
     a_close_wakes_for_the_last_message_of_a_sender, 2, 300;
     a_close_wakes_for_the_last_broadcast, 2, 100;
@@ -196,6 +197,19 @@ fn a_wait_for_a_job_fails_when_its_worker_ends() {
     dying.try_recv().unwrap();
 
     let worker = thread::spawn(move || drop(dying));
+    assert!(matches!(progress.wait_handled(seq), Err(HandledError::Ended { .. })));
+    worker.join().unwrap();
+}
+
+/// Only the list of jobs tells the waiter that its message has left the lane.
+fn a_wait_learns_of_a_job_that_is_taken_meanwhile() {
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = engine.channel();
+    let (progress, seq) = (rx.progress(), stamp_by_pass(&mut tx, 1_u64));
+    let other = rx.into_shared();
+    let dying = other.clone();
+
+    let worker = thread::spawn(move || dying.try_recv().unwrap());
     assert!(matches!(progress.wait_handled(seq), Err(HandledError::Ended { .. })));
     worker.join().unwrap();
 }

@@ -63,22 +63,15 @@ fn a_value_sent_to_a_leaving_receiver_is_dropped_once() {
     drop((tx, engine));
 }
 
-/// A full lane of one slot: the sender's wait ends when the receiver goes. Its value comes back, or the receiver drops
-/// it with its unread messages.
+/// A full lane of one slot: the sender's wait ends when the receiver goes, and its value comes back. It does not write
+/// to the slot, in which the receiver drops the unread message.
 fn a_full_sender_is_freed_by_a_leaving_receiver() {
-    must_reach(&["left to the receiver", "returned"]);
     let engine = engine(1, 1);
-    let (mut tx, rx) = engine.channel::<u64>();
-    tx.send(1).unwrap();
+    let (mut tx, rx) = engine.channel();
+    tx.send(Box::new(1)).unwrap();
     let leaver = thread::spawn(move || drop(rx));
-    match tx.send(2) {
-        Ok(()) => reach("left to the receiver"),
-        Err(error) => {
-            reach("returned");
-            assert_eq!(error.into_inner(), 2);
-        }
-    }
-    assert!(tx.send(3).is_err());
+    assert_eq!(*tx.send(Box::new(2)).unwrap_err().into_inner(), 2);
+    assert!(tx.send(Box::new(3)).is_err());
     leaver.join().unwrap();
 }
 

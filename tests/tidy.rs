@@ -25,6 +25,7 @@ const UNSAFE: &[&str] = &[
     "src/engine/driver/lock.rs",
     "src/engine/driver/stock.rs",
     "src/engine/lane/consumer/mod.rs",
+    "src/engine/lane/consumer/unread.rs",
     "src/engine/lane/producer/free_slots.rs",
     "src/engine/lane/producer/mod.rs",
     "src/engine/lane/ring.rs",

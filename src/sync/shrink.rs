@@ -4,6 +4,7 @@
 use std::ops::{Index, IndexMut};
 
 use slab::Slab;
+use smallvec::SmallVec;
 
 use super::Count;
 
@@ -64,7 +65,7 @@ impl Cleanup {
 pub(crate) struct DenseSlab<E> {
     entries: Slab<Listed<E>>,
     /// The key of each entry, once.
-    keys: Vec<usize>,
+    keys: SmallVec<[usize; 2]>,
 }
 
 struct Listed<E> {
@@ -75,7 +76,7 @@ struct Listed<E> {
 
 impl<E> Default for DenseSlab<E> {
     fn default() -> Self {
-        Self { entries: Slab::new(), keys: Vec::new() }
+        Self { entries: Slab::new(), keys: SmallVec::new() }
     }
 }
 
@@ -83,6 +84,21 @@ impl<E> DenseSlab<E> {
     #[inline]
     pub(crate) fn len(&self) -> usize {
         self.keys.len()
+    }
+
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    /// Returns a number above each key. It falls when the table frees memory.
+    pub(crate) fn key_limit(&self) -> usize {
+        self.entries.capacity()
+    }
+
+    /// Returns the key that the next entry gets.
+    pub(crate) fn vacant_key(&self) -> usize {
+        self.entries.vacant_key()
     }
 
     pub(crate) fn contains(&self, key: usize) -> bool {
@@ -111,8 +127,20 @@ impl<E> DenseSlab<E> {
     }
 
     #[inline]
-    pub(crate) fn values(&self) -> impl Iterator<Item = &E> {
+    pub(crate) fn values(&self) -> impl DoubleEndedIterator<Item = &E> {
         self.keys.iter().map(|&key| &self[key])
+    }
+
+    /// Returns the entries in the order of their keys, which no removal changes.
+    pub(crate) fn sorted_values(&self) -> impl Iterator<Item = &E> {
+        let mut keys = SmallVec::<[usize; 8]>::from_slice(&self.keys);
+        keys.sort_unstable();
+        keys.into_iter().map(|key| &self[key])
+    }
+
+    /// Returns the entries in the order of their keys. Unlike the other walks, it reads the places of the peak.
+    pub(crate) fn into_entries(self) -> impl Iterator<Item = (usize, E)> {
+        self.entries.into_iter().map(|(key, listed)| (key, listed.entry))
     }
 
     /// Calls `visit` with the key of each entry, and with the entry.
@@ -127,7 +155,6 @@ impl<E> DenseSlab<E> {
         if self.entries.capacity() == 0 {
             // Many tables have one entry, and an empty one would grow to four.
             self.entries.reserve_exact(1);
-            self.keys.reserve_exact(1);
         }
         let key = self.entries.insert(Listed { entry, place: self.keys.len() });
         self.keys.push(key);
@@ -142,7 +169,7 @@ impl<E> DenseSlab<E> {
             self.entries[moved].place = place;
         }
         if shrink_table(&mut self.entries) {
-            shrink_list(&mut self.keys, 0);
+            self.keys.shrink_to_fit();
         }
         entry
     }
@@ -185,6 +212,7 @@ mod tests {
                 assert_eq!(Some(table.remove(key)), model.remove(&key));
             }
             assert_eq!(table.len(), len);
+            assert!(table.sorted_values().eq(model.values()));
             assert_eq!(BTreeMap::from_iter(table.iter().map(|(key, value)| (key, *value))), model);
         }
     }

@@ -1,7 +1,9 @@
 //! The memory of inboxes: little while a receiver is idle, bounded by its lanes while it is stuck, and returned after a
 //! rare backlog and after ends are dropped.
 
-use mainspring::{Broadcaster, Engine, Group, Receiver, parts};
+use std::sync::Arc;
+
+use mainspring::{Broadcaster, Engine, Group, Merge, Receiver, parts};
 
 use super::{asked_by, kept_by};
 
@@ -259,8 +261,7 @@ fn a_room_takes_no_memory_for_a_member_in_a_lane() {
 
 #[test]
 fn a_shared_broadcaster_drops_old_messages_without_an_allocation() {
-    let (feed, picture) =
-        (Engine::new().group().broadcaster().into_shared(), std::sync::Arc::new(()));
+    let (feed, picture) = (Engine::new().group().broadcaster().into_shared(), Arc::new(()));
     let mut member = feed.group().subscribe();
     let mut rounds =
         || (0..1_000).for_each(|_| drop((feed.send(picture.clone()), member.recv().unwrap())));
@@ -290,4 +291,45 @@ fn rooms_that_have_gone_leave_nothing_with_a_member() {
         let bytes = kept_by(|| (0..3_000).for_each(&mut visit));
         assert!(bytes < 100_000, "{bytes} bytes");
     }
+}
+
+#[test]
+fn dropping_a_receiver_takes_no_memory_for_its_backlog() {
+    const BACKLOG: usize = 10_000;
+    let ends: [fn(Receiver<_>); 3] =
+        [drop, |rx| drop(rx.into_shared()), |rx| drop(Merge::new([rx]).unwrap())];
+    for end in ends {
+        let engine = Engine::new();
+        let (mut tx, rx) = engine.options().capacity(BACKLOG).channel().unwrap();
+        let mut outbox = engine.outbox();
+        let target = outbox.add(&rx.address()).unwrap();
+        let alive = Arc::new(());
+        tx.send_batch(vec![alive.clone(); BACKLOG]).unwrap();
+        outbox.send(target, alive.clone()).unwrap();
+        engine.run_until_idle();
+
+        let (_, bytes) = asked_by(|| end(rx));
+        assert!(bytes < BACKLOG * size_of_val(&alive) / 10, "{bytes} bytes");
+        assert_eq!(Arc::strong_count(&alive), 1);
+        assert_eq!(engine.stats().discarded, BACKLOG as u64 + 1);
+    }
+}
+
+#[test]
+fn a_short_lived_sender_takes_no_memory_for_the_senders_that_have_yet_to_send() {
+    let bytes_among = |waiting| {
+        let (mut tx, mut rx) = Engine::new().channel();
+        tx.send(0).unwrap();
+        let mut senders: Vec<_> = (0..waiting).map(|_| tx.clone()).collect();
+        let mut send_results = || {
+            senders.drain(senders.len() - 20..).rev().for_each(|mut sender| {
+                sender.send(1).unwrap();
+                assert!(read_all(&mut rx) > 0);
+            });
+        };
+        send_results();
+        asked_by(send_results).1
+    };
+    let (few, many) = (bytes_among(100), bytes_among(5000));
+    assert!(many <= 2 * few, "{few} bytes among few, and {many} among many");
 }

@@ -28,10 +28,9 @@
 //!
 //! At most 262,144 sources of a shard can be idle. Each one beyond stays active.
 
-use slab::Slab;
-
 use super::source::{Phase, SourceState};
 use crate::engine::wait::ReadySet;
+use crate::sync::DenseSlab;
 use crate::sync::shrink_list;
 
 /// So many sources of a shard never become idle. Most shards have no more, and need no ready set.
@@ -119,7 +118,7 @@ impl ActiveSet {
 
     /// Removes the sources that passes poll no more.
     #[inline]
-    pub(super) fn remove_stale(&mut self, sources: &Slab<SourceState>) {
+    pub(super) fn remove_stale(&mut self, sources: &DenseSlab<SourceState>) {
         if std::mem::take(&mut self.is_stale) {
             self.list
                 .retain(|&id| sources.get(id).is_some_and(|source| source.phase != Phase::Idle));
@@ -143,7 +142,7 @@ impl ActiveSet {
     /// Polls the sources in the list and those whose bit was set. Adds the sources with messages to `work`.
     pub(super) fn poll(
         &mut self,
-        sources: &mut Slab<SourceState>,
+        sources: &mut DenseSlab<SourceState>,
         work: &mut Vec<usize>,
         pass: u64,
     ) {
@@ -189,7 +188,7 @@ impl ActiveSet {
 
     /// Sets the flags of the candidates and passes the barrier, if that is due. True if it was.
     #[inline]
-    fn pass_due_barrier(&mut self, sources: &Slab<SourceState>, pass: u64) -> bool {
+    fn pass_due_barrier(&mut self, sources: &DenseSlab<SourceState>, pass: u64) -> bool {
         let is_due = self.candidates > 0
             && (self.candidates >= self.limits.candidates_max
                 || pass - self.first_candidate_pass >= self.limits.probation_passes);
@@ -214,7 +213,7 @@ impl ActiveSet {
     ///
     /// Returns true if a flag was not set before. Then a message may have been published before its writer could see
     /// the flag, and another pass has to look.
-    pub(super) fn set_flags(&self, sources: &Slab<SourceState>) -> bool {
+    pub(super) fn set_flags(&self, sources: &DenseSlab<SourceState>) -> bool {
         let mut needs_barrier = false;
         for &id in &self.list {
             needs_barrier |= sources[id].state().set_needs_pass();

@@ -14,7 +14,7 @@
 //! `SUSPENDED`, and learns from the decision whether the message is sent or its own again.
 //!
 //! A receiver that leaves after `REVOKED` does not touch the messages beyond the end (`TAKEN_BACK`). If it has left
-//! before, the rules of [`drain`](mod@super::drain) hold.
+//! before, the rules of [`drain`](super::drain) hold.
 
 use crossbeam_utils::CachePadded;
 

@@ -14,9 +14,12 @@
 //! comes back to the sender.
 //!
 //! The sender does not wait for the end of the drain. The drain runs no user code, so a close can wait for its count.
+//!
+//! **The drain moves no message.** It only moves the head, and the receiver drops the messages later, in their
+//! slots ([`Unread`](super::Unread)). So that head carries the mark [`SLOTS_KEPT`], and frees no slot for the sender.
 
 use super::flags::{CLOSED, DRAIN_AGAIN, DRAINED, RECEIVER_GONE, REVOKED, TAKEN_BACK};
-use super::state::LaneState;
+use super::state::{LaneState, SLOTS_KEPT};
 use crate::sync::Ordering::Relaxed;
 
 /// What becomes of messages that were published to a receiver that has left.
@@ -80,7 +83,7 @@ impl LaneState {
 
     /// Returns the position from which on messages are the sender's, if the receiver has left and drained the lane.
     pub(crate) fn drained_up_to(&self) -> Option<u64> {
-        // Acquire: pairs with `finish_drain`: the head is final, and the receiver touches no slot any more.
+        // Acquire: pairs with `finish_drain`: the head is final.
         let flags = self.sender.flags.load(ord!("lane.drained.read", Acquire));
         (flags & DRAINED != 0).then(|| self.head())
     }
@@ -94,8 +97,8 @@ impl LaneState {
 
     // ── the receiver's side ────────────────────────────────────────────────────────────────────────────────
 
-    /// Sets `RECEIVER_GONE`. A heavy barrier and [`drain`](super::drain()) have to follow. Does nothing after `CLOSED`:
-    /// then messages without a sequence number are the sender's anyway.
+    /// Sets `RECEIVER_GONE`. A heavy barrier and the [drain](super::Unread::drain) have to follow. Does nothing after
+    /// `CLOSED`: then messages without a sequence number are the sender's anyway.
     pub(crate) fn set_receiver_gone(&self) {
         // A guess, not a load: loom would take a load for the only operation that others can precede.
         let mut seen = 0;
@@ -133,8 +136,8 @@ impl LaneState {
 
     /// Ends the drain, which has taken the messages before `head`. False if more have come, which it must take, too.
     pub(super) fn finish_drain(&self, head: u64) -> bool {
-        // Release: pairs with `head`: a sender that sees the free slots may write to them before it reads the flags.
-        self.receiver.head.store(head, ord!("lane.drain.head", Release));
+        // Relaxed: it frees no slot. The CAS below releases it.
+        self.receiver.head.store(head | SLOTS_KEPT, Relaxed);
         // Relaxed: the CAS decides.
         let mut seen = self.sender.flags.load(Relaxed);
         loop {

@@ -10,7 +10,7 @@
 //! No destructor of a message runs before the senders, the dispatcher and the closing threads have been told, since a
 //! destructor can wait for other threads.
 
-use std::mem::needs_drop;
+use smallvec::SmallVec;
 
 use super::progress::Dependencies;
 use super::{Endpoint, Receiver};
@@ -18,7 +18,7 @@ use crate::engine::board::AnyReceiver;
 use crate::engine::board::Change;
 use crate::engine::driver::Shard;
 use crate::engine::lane::Released;
-use crate::engine::lane::{AnyLane, Lane, drain};
+use crate::engine::lane::{AnyLane, Lane, Unread};
 use crate::engine::trace::{self, Participant};
 use crate::sync::{Arc, drop_catching, resume_panic};
 
@@ -42,30 +42,27 @@ impl<T: Send + 'static> Receiver<T> {
     /// # Ok(()) }
     /// ```
     pub fn into_unread(mut self) -> Vec<T> {
-        self.leave_lanes(false)
+        self.leave_lanes(false).into_iter().flatten().collect()
     }
 
-    /// Ends the receiver. Returns the unread messages of its own lanes, unless they are discarded and need no drop.
-    fn leave_lanes(&mut self, are_discarded: bool) -> Vec<T> {
+    /// Ends the receiver. Returns the unread messages of its own lanes.
+    fn leave_lanes(&mut self, are_discarded: bool) -> SmallVec<[Unread<T>; 1]> {
         self.end_stage();
-        let (mut unread, mut passed_over) = (Vec::new(), Vec::new());
+        // The messages of each lane, and how many of the first ones were lent or recalled.
+        let mut drained = SmallVec::<[_; 1]>::new();
         let forgotten = self.events.runs.forgotten();
         let mut take_unread = |lane: Arc<dyn AnyLane>| {
             let forgotten = forgotten.filter(|(state, _)| *state == Arc::as_ptr(lane.state()));
             // The sender can still recall what is discarded, but not what the caller gets.
             let decided = lane.state().decide_below(if are_discarded { 0 } else { u64::MAX });
             let recalled = decided.start.saturating_sub(lane.state().head());
-            let received = forgotten.map_or(0, |(_, count)| count).max(recalled);
-            let mut position = 0;
-            let drained = drain(&Lane::of(lane), &mut |value| {
-                position += 1;
-                if position <= received {
-                    passed_over.push(value);
-                } else if needs_drop::<T>() || !are_discarded {
-                    unread.push(value);
-                }
-            });
-            drained.saturating_sub(received)
+            let passed_over = forgotten.map_or(0, |(_, count)| count).max(recalled);
+            let messages = Unread::drain(Lane::of(lane));
+            let len = messages.len();
+            if len > 0 {
+                drained.push((messages, passed_over.min(len) as usize));
+            }
+            len.saturating_sub(passed_over)
         };
         let Self { shard, endpoint, events, has_left, .. } = self;
         *has_left = true;
@@ -73,8 +70,11 @@ impl<T: Send + 'static> Receiver<T> {
         let is_finished = events.runs.has_finished_all() && endpoint.is_plain();
         let dependencies = events.dependencies.as_deref();
         leave(shard, endpoint, dependencies, is_finished, are_discarded, &mut take_unread);
-        passed_over.into_iter().for_each(|value| drop_catching(value, &mut None));
-        unread
+
+        for (messages, passed_over) in &mut drained {
+            messages.take(*passed_over).for_each(|value| drop_catching(value, &mut None));
+        }
+        drained.into_iter().map(|(messages, _)| messages).collect()
     }
 }
 
@@ -93,7 +93,7 @@ fn leave(
 
     // A close waits from here until the messages are counted. So no user code runs in between.
     let (incoming, held) = endpoint.leave(is_finished);
-    let cursors = || incoming.iter().filter_map(|(_, it)| it.cursor());
+    let cursors = || incoming.values().filter_map(|it| it.cursor());
     let mut discarded =
         held + cursors().map(|it| it.counts(&|| shard.is_pass_due()).depth()).sum::<u64>();
     if discarded > 0 && endpoint.is_internal() {
@@ -102,14 +102,15 @@ fn leave(
     // Other members may still read the broadcasts: their writers drop them.
     let mut released: Vec<_> =
         cursors().map(|cursor| cursor.finish()).filter(|it| !it.is_empty()).collect();
-    let own_lanes = || incoming.iter().filter_map(|(_, it)| it.lane());
+    let own_lanes = || incoming.values().filter_map(|it| it.lane());
     own_lanes().for_each(|lane| lane.state().set_receiver_gone());
     if own_lanes().next().is_some() {
         // Pairs with the light barrier of every sender: the sender sees RECEIVER_GONE, or the drain sees its message.
         heavy!("receiver.leave.heavy");
     }
 
-    let unread: u64 = own_lanes().map(|lane| take_unread(lane.clone())).sum();
+    let in_order = incoming.sorted_values().filter_map(|it| it.lane());
+    let unread: u64 = in_order.map(|lane| take_unread(lane.clone())).sum();
     shard.add_discarded(discarded + if are_discarded { unread } else { 0 });
     endpoint.set_discards_counted();
 
@@ -136,7 +137,7 @@ impl<T: Send + 'static> Drop for Receiver<T> {
             return; // by `into_unread`
         }
         let mut panic = None;
-        self.leave_lanes(true).into_iter().for_each(|value| drop_catching(value, &mut panic));
+        self.leave_lanes(true).into_iter().for_each(|unread| drop_catching(unread, &mut panic));
         resume_panic(panic);
     }
 }

@@ -4,13 +4,11 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use slab::Slab;
-
-use crate::sync::{Mutex, WakeUps};
+use crate::sync::{DenseSlab, Mutex, WakeUps};
 
 #[derive(Default)]
 pub(crate) struct Signal {
-    wakers: Mutex<Slab<Option<Waker>>>,
+    wakers: Mutex<DenseSlab<Option<Waker>>>,
 }
 
 /// One waiter's entry in a signal.
@@ -36,7 +34,7 @@ impl Signal {
 
     pub(crate) fn wake_all(&self) {
         let mut wake_ups = WakeUps::default();
-        wake_ups.add(self.wakers.lock().iter_mut().filter_map(|(_, waker)| waker.take()));
+        self.wakers.lock().for_each_mut(|_, waker| wake_ups.add(waker.take()));
     }
 }
 

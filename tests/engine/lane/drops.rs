@@ -3,13 +3,15 @@
 //! Each value is a [`Parcel`], whose drop a [`Ledger`] counts. A *fragile* parcel counts its drop, and then panics.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
 
 use mainspring::{Drive, Engine, Outbox, Receiver, Sender, Target, TryRecvError, parts};
+use parking_lot::Mutex;
 
 use crate::support::parcel::{Ledger, Parcel};
-use crate::support::repeats;
+use crate::support::{OnDrop, repeats};
 
 /// One end of each kind, with values under way.
 struct Ends<T: Send + 'static> {
@@ -357,4 +359,23 @@ fn send_somehow(tx: &mut Sender<Parcel>, ledger: &Ledger, how: usize, sent: &mut
     };
     *sent += accepted;
     open
+}
+
+/// The receiver drops its messages in their slots. The destructor of the first one sends more than the lane holds.
+#[test]
+fn a_sender_overwrites_no_message_that_a_leaving_receiver_has_yet_to_drop() {
+    for unread in 1..=4 {
+        let ledger = Ledger::new(16);
+        let (tx, rx) = Engine::builder().capacity(4).build().unwrap().channel();
+        let tx = Arc::new(Mutex::new(tx));
+        let plain = |_| (ledger.parcel(), OnDrop::nothing());
+        let (sender, later) = (tx.clone(), Vec::from_iter((0..8).map(plain)));
+        let send_more = OnDrop::new(move || assert!(sender.lock().send_batch(later).is_err()));
+        tx.lock().send((ledger.parcel(), send_more)).unwrap();
+        tx.lock().send_batch((1..unread).map(plain)).unwrap();
+
+        drop(rx);
+        assert!((0..8 + unread).all(|id| ledger.drops(id) == 1));
+        assert_eq!(tx.lock().len(), 0);
+    }
 }

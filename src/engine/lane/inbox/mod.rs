@@ -29,7 +29,7 @@
 //!
 //! [`run`] has an entry, [`overflow`] the queue, and [`taken`] the receiver's side of it. [`skipping`], [`former`]
 //! bounds the queue of a skipping member. [`notices`] has the queue of notices, [`sources`] the count of sources,
-//! [`unhandled`] the messages that are unfinished or lost, and [`stats`] what reports say.
+//! [`unhandled`] the messages that are unfinished or lost, [`workers`] their owners, and [`stats`] what reports say.
 
 mod bookmarks;
 mod former;
@@ -41,6 +41,7 @@ mod sources;
 mod stats;
 mod taken;
 mod unhandled;
+mod workers;
 
 use std::sync::OnceLock;
 
@@ -60,6 +61,7 @@ pub(crate) use taken::TakenRuns;
 #[cfg(all(feature = "journal", unix))]
 pub(crate) use unhandled::LostRanges;
 pub(crate) use unhandled::{Losses, Unhandled};
+pub(crate) use workers::Worker;
 
 /// The largest number of entries of an inbox.
 pub(crate) const ENTRIES_MAX: usize = 1 << 31;

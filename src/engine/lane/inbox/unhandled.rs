@@ -3,6 +3,8 @@
 //! Progress is one number. It does not stop for a job that a worker of a shared receiver still has, nor for a message
 //! that is lost. The receiver notes each of these here *before* it publishes a progress beyond it. So a waiter that
 //! has seen that progress finds the note.
+//!
+//! The same lock protects the list of [`workers`](super::workers), so that a worker ends its job with one lock.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -10,9 +12,10 @@ use std::ops::RangeInclusive;
 use slab::Slab;
 
 use super::Inbox;
+use super::workers::{Worker, Workers};
 use crate::engine::clock::Seq;
 use crate::engine::wait::Parker;
-use crate::sync::{Arc, Mutex};
+use crate::sync::{Arc, Mutex, shrink_list};
 
 /// Beyond so many ranges of lost messages, the oldest two become one. The messages between them then count as lost.
 const LOST_RANGES_MAX: usize = 1 << 16;
@@ -25,10 +28,25 @@ pub(crate) struct Unhandled(Mutex<Notes>);
 struct Notes {
     /// The number of the last message that has become a job.
     last_job: u64,
-    /// The unfinished jobs, each with the threads and tasks that wait for it.
-    open: BTreeMap<u64, Slab<Arc<Parker>>>,
+    open: OpenJobs,
+    workers: Workers,
+    /// How many jobs the workers have finished or lost.
+    ended: u64,
     lost: LostRanges,
 }
+
+/// The unfinished jobs, and the threads and tasks that wait for them.
+#[derive(Default)]
+struct OpenJobs {
+    /// Each number, and whether its job is still open. Sorted, since a receiver sees rising numbers.
+    list: Vec<(u64, bool)>,
+    /// How many jobs of the list have ended. They are deleted together, when they are half of it.
+    stale: usize,
+    waiters: BTreeMap<u64, Slab<Arc<Parker>>>,
+}
+
+/// The waiters for jobs that have ended. They are woken outside the lock.
+type Waiters = Vec<Arc<Parker>>;
 
 /// The first and the last number of each range of lost messages.
 #[derive(Default)]
@@ -36,10 +54,11 @@ pub(crate) struct LostRanges(BTreeMap<u64, u64>);
 
 impl Unhandled {
     /// A shared receiver has taken this message out of its lane.
+    #[inline]
     pub(crate) fn open(&self, seq: u64) {
         let mut notes = self.0.lock();
         notes.last_job = seq;
-        notes.open.insert(seq, Slab::new());
+        notes.open.list.push((seq, true));
     }
 
     /// Whether a shared receiver has taken each of its messages up to this number out of its lane.
@@ -47,25 +66,80 @@ impl Unhandled {
         self.0.lock().last_job >= seq
     }
 
-    /// A job is handled, unless it has ended before. Wakes its waiters.
-    pub(crate) fn finish(&self, seq: u64) {
-        let waiters = self.0.lock().open.remove(&seq);
-        waiters.iter().flatten().for_each(|(_, parker)| parker.wake());
+    /// Returns the key of a new handle of the shared receiver.
+    pub(crate) fn add_handle(&self) -> usize {
+        self.0.lock().workers.add_handle()
     }
 
-    /// A job is lost, unless it has ended before. Wakes its waiters.
-    pub(crate) fn abandon(&self, seq: u64) {
-        let mut notes = self.0.lock();
-        let Some(waiters) = notes.open.remove(&seq) else { return };
-        notes.lost.add(seq..=seq);
-        drop(notes);
-        waiters.iter().for_each(|(_, parker)| parker.wake());
+    /// A job has reached its worker. `thread` is the caller of a blocking call.
+    #[inline]
+    pub(crate) fn begin(&self, seq: u64, worker: Worker, thread: Option<u64>) {
+        self.0.lock().workers.begin(seq, worker.handle, thread);
+    }
+
+    /// A job is handled, although its worker keeps it until it asks again.
+    pub(crate) fn set_handled(&self, seq: u64) {
+        self.end_jobs(|notes, waiters| _ = notes.open.remove(seq, waiters));
+    }
+
+    /// A worker asks again on this thread, so its last job is handled.
+    #[inline]
+    pub(crate) fn finish_last(&self, asker: Worker, thread: Option<u64>) {
+        self.end_jobs(|Notes { open, workers, ended, .. }, waiters| {
+            workers.finish(asker, thread, |seq| {
+                open.remove(seq, waiters);
+                *ended += 1;
+            });
+        });
+    }
+
+    /// A handle is dropped, so its unfinished jobs are lost.
+    pub(crate) fn remove_handle(&self, handle: usize) {
+        self.abandon(|workers, lose| workers.remove_handle(handle, lose));
+    }
+
+    /// A thread ends, so its unfinished jobs are lost.
+    pub(crate) fn remove_thread(&self, thread: u64) {
+        self.abandon(|workers, lose| workers.remove_thread(thread, lose));
+    }
+
+    /// Ends the jobs that `take` takes from their workers. Each is lost, unless it was handled before.
+    fn abandon(&self, take: impl FnOnce(&mut Workers, &mut dyn FnMut(u64))) {
+        self.end_jobs(|Notes { open, workers, ended, lost, .. }, waiters| {
+            take(workers, &mut |seq| {
+                if open.remove(seq, waiters) {
+                    lost.add(seq..=seq);
+                }
+                *ended += 1;
+            });
+        });
     }
 
     /// The receiver is dropped, with the jobs that no worker has taken.
     pub(crate) fn abandon_all(&self) {
-        let open: Vec<u64> = self.0.lock().open.keys().copied().collect();
-        open.into_iter().for_each(|seq| self.abandon(seq));
+        self.end_jobs(|Notes { open, lost, .. }, waiters| {
+            let open = std::mem::take(open);
+            open.list.iter().filter(|(_, is_open)| *is_open).for_each(|&(it, _)| lost.add(it..=it));
+            waiters.extend(open.waiters.into_values().flatten().map(|(_, parker)| parker));
+        });
+    }
+
+    /// Changes the notes, and then wakes the waiters of the jobs that have ended.
+    #[inline(always)]
+    fn end_jobs(&self, change: impl FnOnce(&mut Notes, &mut Waiters)) {
+        let mut waiters = Waiters::new();
+        change(&mut self.0.lock(), &mut waiters);
+        waiters.iter().for_each(|parker| parker.wake());
+    }
+
+    /// A message has become no job, because its `clone` has panicked.
+    pub(crate) fn count_lost(&self) {
+        self.0.lock().ended += 1;
+    }
+
+    /// Returns how many messages of a shared receiver are finished or lost.
+    pub(crate) fn ended(&self) -> u64 {
+        self.0.lock().ended
     }
 
     pub(crate) fn add_lost(&self, seqs: RangeInclusive<u64>) {
@@ -73,7 +147,7 @@ impl Unhandled {
     }
 
     pub(crate) fn is_open(&self, seq: u64) -> bool {
-        self.0.lock().open.contains_key(&seq)
+        self.0.lock().open.find(seq).is_some()
     }
 
     /// If this message is lost, returns the first number of the adjacent messages that are.
@@ -83,12 +157,40 @@ impl Unhandled {
 
     /// Has the end of an open job wake `parker`. A last look has to follow. Returns the waiter's key.
     pub(crate) fn add_waiter(&self, seq: u64, parker: &Arc<Parker>) -> Option<usize> {
-        Some(self.0.lock().open.get_mut(&seq)?.insert(parker.clone()))
+        let open = &mut self.0.lock().open;
+        open.find(seq)?;
+        Some(open.waiters.entry(seq).or_default().insert(parker.clone()))
     }
 
     /// Returns the waiter, which the caller drops outside the lock.
     pub(crate) fn remove_waiter(&self, seq: u64, key: usize) -> Option<Arc<Parker>> {
-        self.0.lock().open.get_mut(&seq)?.try_remove(key)
+        self.0.lock().open.waiters.get_mut(&seq)?.try_remove(key)
+    }
+}
+
+impl OpenJobs {
+    #[inline]
+    fn find(&self, seq: u64) -> Option<usize> {
+        let place = self.list.binary_search_by_key(&seq, |&(seq, _)| seq).ok()?;
+        self.list[place].1.then_some(place)
+    }
+
+    /// Ends a job, and adds its waiters to `waiters`. False if it had ended before.
+    #[inline]
+    fn remove(&mut self, seq: u64, waiters: &mut Waiters) -> bool {
+        let Some(place) = self.find(seq) else { return false };
+        self.list[place].1 = false;
+        self.stale += 1;
+        if 2 * self.stale >= self.list.len() {
+            self.list.retain(|&(_, is_open)| is_open);
+            self.stale = 0;
+            shrink_list(&mut self.list, 0);
+        }
+        if !self.waiters.is_empty() {
+            let of_job = self.waiters.remove(&seq).unwrap_or_default();
+            waiters.extend(of_job.into_iter().map(|(_, parker)| parker));
+        }
+        true
     }
 }
 
@@ -164,7 +266,7 @@ mod tests {
         let lost = (1..=LOST_RANGES_MAX as u64 + 2).map(|nth| 2 * nth);
         for seq in lost.clone() {
             unhandled.open(seq);
-            unhandled.abandon(seq);
+            unhandled.abandon_all();
         }
 
         assert_eq!(unhandled.0.lock().lost.0.len(), LOST_RANGES_MAX);

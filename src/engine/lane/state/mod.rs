@@ -39,6 +39,9 @@ use stall::{Closes, SenderWaits};
 /// In `tail`: the sender will publish nothing more. One word has both, so both are read together.
 const ENDED: u64 = 1 << 63;
 
+/// In `head`: the receiver has left, and keeps the slots before the head until it has dropped their messages.
+pub(super) const SLOTS_KEPT: u64 = 1 << 63;
+
 /// Beyond every message.
 pub(crate) const NO_POSITION: u64 = u64::MAX;
 
@@ -104,7 +107,7 @@ pub(super) struct SenderLine {
 #[derive(Default)]
 #[repr(align(64))]
 pub(super) struct ReceiverLine {
-    /// How many messages were read.
+    /// How many messages were read, and [`SLOTS_KEPT`].
     pub(super) head: AtomicU64,
     /// How many messages have their sequence numbers. Written by the dispatcher.
     assigned: AtomicU64,
@@ -216,9 +219,20 @@ impl LaneState {
         self.sender.tail.store(tail | ENDED, ord!("lane.tail.end", Release));
     }
 
-    /// Returns how far the receiver has come. The slots before it are free.
+    /// Returns how far the receiver has come.
     #[inline]
     pub(crate) fn head(&self) -> u64 {
+        self.head_word() & !SLOTS_KEPT
+    }
+
+    /// Returns the position before which the slots are free. None if the receiver has left, and frees no further slot.
+    #[inline]
+    pub(super) fn free_below(&self) -> Option<u64> {
+        Some(self.head_word()).filter(|word| word & SLOTS_KEPT == 0)
+    }
+
+    #[inline]
+    fn head_word(&self) -> u64 {
         // Acquire: pairs with `publish_head`: the receiver has finished with the slots that the sender writes next.
         self.receiver.head.load(ord!("lane.head.read", Acquire))
     }
@@ -444,7 +458,7 @@ impl LaneState {
     /// Returns the counts as of some moment during the call.
     pub(crate) fn counts(&self) -> LaneCounts {
         // Relaxed, all: a report. From the last to the first, so no count is behind the next.
-        let received = self.receiver.head.load(Relaxed);
+        let received = self.receiver.head.load(Relaxed) & !SLOTS_KEPT;
         let assigned = self.receiver.assigned.load(Relaxed).max(self.reserved_end());
         let sent = self.sender.tail.load(Relaxed) & !ENDED;
         // A revoked sender takes back what lies beyond its end.

@@ -28,7 +28,7 @@ impl Endpoint {
 
     /// Whether it pays to count only the active lanes.
     pub(in crate::engine::receive) fn has_many_lanes(&self) -> bool {
-        self.table.lock().active.is_some()
+        self.table.lock().has_many_lanes()
     }
 
     /// Returns how many messages the lanes have for the receiver. A poll that follows finds them.
@@ -56,7 +56,7 @@ impl Endpoint {
             false
         };
         let mut table = self.table.lock();
-        if table.active.is_some()
+        if table.has_many_lanes()
             && self.has_had_without_bell()
             && (shard.is_pass_due() || table.leaves_lanes_to_passes(shard))
         {
@@ -69,12 +69,14 @@ impl Endpoint {
 }
 
 impl TableState {
+    fn has_many_lanes(&self) -> bool {
+        self.lanes.len() > COUNTED_LANES_MAX
+    }
+
     /// Has the set of active keys follow the table, so that no count allocates.
     pub(super) fn fit_active_keys(&mut self) {
-        if self.lanes.len() <= COUNTED_LANES_MAX {
-            self.active = None;
-        } else {
-            let highest_key = self.lanes.capacity() as u32 - 1;
+        if self.has_many_lanes() {
+            let highest_key = self.lanes.key_limit() as u32 - 1;
             self.active.get_or_insert_default().reserve(highest_key);
         }
     }
@@ -85,7 +87,10 @@ impl TableState {
 
     fn depth(&mut self, shard: &Shard, active: ActiveKeys<'_>, is_pass_due: IsPassDue<'_>) -> u64 {
         let has_polled_lanes = !self.leaves_lanes_to_passes(shard);
-        let Self { lanes, without_bell, active: Some(keys), .. } = self else {
+        let has_many_lanes = self.has_many_lanes();
+        let (true, Self { lanes, without_bell, active: Some(keys), .. }) =
+            (has_many_lanes, &mut *self)
+        else {
             return self.depth_of_all(is_pass_due);
         };
         let mut add = |key: u32| {
@@ -104,7 +109,7 @@ impl TableState {
     }
 
     fn depth_of_all(&self, is_pass_due: IsPassDue<'_>) -> u64 {
-        self.lanes.iter().map(|(_, incoming)| incoming.depth(is_pass_due)).sum()
+        self.lanes.values().map(|incoming| incoming.depth(is_pass_due)).sum()
     }
 }
 

@@ -25,7 +25,7 @@ mod table;
 mod watch;
 
 pub(crate) use incoming::Incoming;
-pub(super) use jobs::{Jobs, Worker};
+pub(super) use jobs::Jobs;
 pub(crate) use joins::OutgoingLane;
 pub(crate) use remainder::Remainder;
 pub(super) use watch::Watch;
@@ -45,8 +45,9 @@ use crate::engine::lane::{
 };
 use crate::engine::trace::Label;
 use crate::engine::wait::Parker;
+use crate::sync::Ordering::Relaxed;
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Count, ENTRIES_KEPT, Mutex, Ordering::Relaxed, shrink_table, unique_id};
+use crate::sync::{Arc, Count, DenseSlab, ENTRIES_KEPT, Mutex, shrink_table, unique_id};
 use table::{Table, TableState, Update};
 
 /// What a receiver is made with. A group keeps that for its subscribers.
@@ -212,13 +213,18 @@ impl Endpoint {
         }
     }
 
+    /// Returns a number above the key of each lane. None if another thread holds the table.
+    pub(super) fn key_limit(&self) -> Option<usize> {
+        self.table.try_lock().map(|table| table.lanes.key_limit())
+    }
+
     /// Returns the lanes to this receiver alone.
     pub(crate) fn lanes(&self) -> Vec<Arc<dyn AnyLane>> {
-        self.table.lock().lanes.iter().filter_map(|(_, it)| it.lane().cloned()).collect()
+        self.table.lock().lanes.values().filter_map(|it| it.lane().cloned()).collect()
     }
 
     pub(super) fn memberships(&self) -> Vec<Arc<Cursor>> {
-        self.table.lock().lanes.iter().filter_map(|(_, it)| it.cursor().cloned()).collect()
+        self.table.lock().lanes.values().filter_map(|it| it.cursor().cloned()).collect()
     }
 
     /// Returns what was sent to the receiver, and may have no sequence numbers yet.
@@ -268,17 +274,17 @@ impl Endpoint {
     }
 
     /// The notices that the dropped receiver has not taken. The caller drops them where it holds no lock.
-    pub(super) fn take_notices(&self) -> Vec<Arc<PendingNotice>> {
-        self.notices.lock().drain().collect()
+    pub(super) fn take_notices(&self) -> Slab<Arc<PendingNotice>> {
+        std::mem::take(&mut *self.notices.lock())
     }
 
     /// The receiver is dropped: takes all its lanes, and refuses any further lane. Also returns how many messages a
     /// shared receiver has taken out of them, and has not passed on.
     ///
     /// A receiver that has closed and [is finished](Self::is_plain) has nothing to take, and waits for no other thread.
-    pub(crate) fn leave(&self, is_finished: bool) -> (Slab<Incoming>, u64) {
+    pub(crate) fn leave(&self, is_finished: bool) -> (DenseSlab<Incoming>, u64) {
         let table = if is_finished { self.table.try_lock() } else { Some(self.table.lock()) };
-        let Some(mut state) = table else { return (Slab::new(), 0) };
+        let Some(mut state) = table else { return (DenseSlab::default(), 0) };
         state.has_left = true;
         let held = self.held(&state);
         state.without_bell.clear();
@@ -295,9 +301,12 @@ impl Endpoint {
         let received = state.received();
         // Relaxed: a count.
         self.passed_on.store(received, Relaxed);
-        if let Some(progress) = state.progress.clone().filter(|_| state.is_progress_public) {
-            self.jobs.get_or_init(|| Arc::new(Jobs::new(self.shard.clone(), progress, received)));
-        }
+        let Some(progress) = state.progress.clone().filter(|_| state.is_progress_public) else {
+            return;
+        };
+        let jobs = self.jobs.get_or_init(|| Jobs::new(self.shard.clone(), progress, received));
+        drop(state);
+        jobs.wake_earlier_waiters();
     }
 
     /// A message of a shared receiver has reached a caller. Calls of this do not overlap.
@@ -310,7 +319,7 @@ impl Endpoint {
     /// A message of a shared receiver is lost, because its `clone` has panicked.
     pub(super) fn pass_on_panic(&self) {
         self.pass_on();
-        self.jobs.get().inspect(|jobs| jobs.count_lost());
+        self.jobs.get().inspect(|jobs| jobs.list().count_lost());
     }
 
     /// How many messages a shared receiver has taken out of its lanes, and has not passed on.
@@ -355,7 +364,7 @@ impl Endpoint {
         self.inbox.sources.have_ended()
             || self.table.try_lock().is_none_or(|table| {
                 self.has_other_news(&table)
-                    || table.lanes.iter().any(|(_, lane)| lane.has_news(&|| shard.is_pass_due()))
+                    || table.lanes.values().any(|lane| lane.has_news(&|| shard.is_pass_due()))
             })
     }
 

@@ -58,7 +58,7 @@ impl Endpoint {
             return (0, 0);
         }
         let (mut unread, mut numbered) = (0, 0);
-        for (_, lane) in &state.lanes {
+        for lane in state.lanes.values() {
             let counts = lane.counts(&|| true);
             unread += counts.depth();
             numbered += counts.assigned.saturating_sub(counts.received).min(counts.depth());
@@ -100,7 +100,7 @@ impl Endpoint {
 impl TableState {
     /// Returns a lane with a message for which a close waits. The newest one, which tends to be read last.
     fn unread_lane(&self) -> Option<&Incoming> {
-        self.lanes.iter().rev().map(|(_, lane)| lane).find(|lane| self.has_unread(lane))
+        self.lanes.values().rev().find(|lane| self.has_unread(lane))
     }
 
     fn has_unread(&self, lane: &Incoming) -> bool {

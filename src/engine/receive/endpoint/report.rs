@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Endpoint;
+use super::{Endpoint, Incoming};
 use crate::engine::board::{AnyReceiver, LaneReport, ReceiverStats};
 use crate::engine::clock::Seq;
 use crate::engine::lane::{LaneState, LaneView, TargetLog};
@@ -16,7 +16,7 @@ impl Endpoint {
 
     /// Returns each lane of which the receiver can still read a message.
     pub(in crate::engine::receive) fn views(&self) -> Vec<LaneView> {
-        self.table.lock().lanes.iter().flat_map(|(_, incoming)| incoming.views()).collect()
+        self.table.lock().lanes.values().flat_map(Incoming::views).collect()
     }
 
     pub(crate) fn is_internal(&self) -> bool {
@@ -64,7 +64,7 @@ impl AnyReceiver for Endpoint {
             inbox_capacity,
             ..ReceiverStats::default()
         };
-        for (_, incoming) in &state.lanes {
+        for incoming in state.lanes.sorted_values() {
             stats.received += incoming.received();
             stats.stalls += incoming.stalls();
             stats.inbox_len += incoming.cursor().map_or(0, |cursor| cursor.further_runs() as usize);
@@ -82,8 +82,8 @@ impl AnyReceiver for Endpoint {
             }
         }
         let is_internal = state.is_internal;
-        let with_bell = state.lanes.iter().filter(|(_, it)| it.has_bell() && !is_internal);
-        let reserved_at = with_bell.filter_map(|(_, it)| it.state().reserved_at()).min();
+        let with_bell = state.lanes.values().filter(|it| it.has_bell() && !is_internal);
+        let reserved_at = with_bell.filter_map(|it| it.state().reserved_at()).min();
         drop(state);
         // Relaxed: a count.
         stats.hold_back_above(self.passed_on.load(Relaxed));

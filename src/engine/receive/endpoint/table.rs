@@ -7,13 +7,12 @@
 use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};
 
-use slab::Slab;
 use smallvec::SmallVec;
 
 use super::incoming::Incoming;
 use crate::engine::receive::progress::ProgressCell;
 use crate::engine::wait::{KeySet, Node, Stack};
-use crate::sync::{Arc, Guard, Mutex, lock_without_parking, shrink_table};
+use crate::sync::{Arc, DenseSlab, Guard, Mutex, lock_without_parking};
 
 /// See the module's documentation.
 #[derive(Default)]
@@ -28,10 +27,10 @@ pub(super) struct TableState {
     pub(super) has_left: bool,
     /// The messages that the dropped receiver left unread are counted.
     pub(super) discards_counted: bool,
-    pub(super) lanes: Slab<Incoming>,
+    pub(super) lanes: DenseSlab<Incoming>,
     /// The keys of the receiver's own lanes that have no bit in the doorbell.
     pub(super) without_bell: BTreeSet<u32>,
-    /// With many lanes: where a [count](super::depth) collects the keys of the active ones. Empty between counts.
+    /// Where a [count](super::depth) of many lanes collects the keys of the active ones. Empty between counts.
     pub(super) active: Option<Box<KeySet>>,
     /// The receiver has joined a group of a follower, whose lanes only a pass reads.
     pub(super) follows_group: bool,
@@ -99,11 +98,13 @@ impl TableGuard<'_> {
 
     /// Frees the key of a lane, and returns the lane.
     pub(super) fn remove(&mut self, key: u32) -> Option<&Incoming> {
-        let incoming = self.lanes.try_remove(key as usize)?;
-        if shrink_table(&mut self.lanes) {
+        let key_limit = self.lanes.key_limit();
+        let incoming =
+            self.lanes.contains(key as usize).then(|| self.lanes.remove(key as usize))?;
+        if self.lanes.key_limit() < key_limit {
             self.active = None;
+            self.fit_active_keys();
         }
-        self.fit_active_keys();
         self.past_received += incoming.received();
         self.past_stalls += incoming.stalls();
         self.without_bell.remove(&key);
@@ -115,12 +116,12 @@ impl TableGuard<'_> {
 impl TableState {
     /// Whether a lane has a message that no pass has handed out. True if the receiver has gone.
     pub(super) fn has_unassigned(&self) -> bool {
-        self.has_left || self.lanes.iter().any(|(_, incoming)| incoming.has_unassigned())
+        self.has_left || self.lanes.values().any(Incoming::has_unassigned)
     }
 
     /// How many messages the receiver has taken out of its lanes.
     pub(super) fn received(&self) -> u64 {
-        self.past_received + self.lanes.iter().map(|(_, it)| it.received()).sum::<u64>()
+        self.past_received + self.lanes.values().map(Incoming::received).sum::<u64>()
     }
 }
 

@@ -22,8 +22,6 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use slab::Slab;
-
 use super::input::{Checked, MergeInput};
 use super::silent::SilentInputs;
 use crate::engine::clock::Seq;
@@ -33,11 +31,11 @@ use crate::engine::receive::Endpoint;
 use crate::engine::receive::progress::Dependencies;
 use crate::engine::receive::reader::Look;
 use crate::engine::wait::Parker;
-use crate::sync::{Arc, Mechanism, POLLED_INPUTS_MAX};
+use crate::sync::{Arc, DenseSlab, Mechanism, POLLED_INPUTS_MAX};
 
 /// See the module's documentation.
 pub(super) struct InputSet<M> {
-    inputs: Slab<InputState<M>>,
+    inputs: DenseSlab<InputState<M>>,
     current: Option<usize>,
     until: u64,
     heads: BinaryHeap<Reverse<(u64, usize)>>,
@@ -99,7 +97,7 @@ pub(super) enum Selection {
 impl<M: 'static> InputSet<M> {
     pub(super) fn new() -> Self {
         Self {
-            inputs: Slab::new(),
+            inputs: DenseSlab::default(),
             current: None,
             until: 0,
             heads: BinaryHeap::new(),
@@ -142,17 +140,17 @@ impl<M: 'static> InputSet<M> {
         self.last_joined_at = self.last_joined_at.max(other.last_joined_at);
         self.parts += other.parts;
         self.past_missed += other.past_missed;
-        other.inputs.into_iter().for_each(|(_, state)| self.add(state.input));
+        other.inputs.into_entries().for_each(|(_, state)| self.add(state.input));
     }
 
     /// Has all inputs use the shard of the merge, which has begun to spin.
     pub(super) fn spin_in(&mut self, shard: &Arc<Shard>) {
-        for (index, state) in &mut self.inputs {
+        self.inputs.for_each_mut(|index, state| {
             self.idle.extend(std::mem::take(&mut state.is_silent).then_some(index));
             state.input.move_to(shard);
             // The doorbell's keys of many inputs take memory.
             state.key = None;
-        }
+        });
     }
 
     /// Has the inputs that were added use the shard of the merge, and ring its doorbell.
@@ -172,12 +170,8 @@ impl<M: 'static> InputSet<M> {
         }
     }
 
-    fn states(&self) -> impl Iterator<Item = &InputState<M>> {
-        self.inputs.iter().map(|(_, state)| state)
-    }
-
     pub(super) fn endpoints(&self) -> impl Iterator<Item = &Arc<Endpoint>> {
-        self.states().map(|state| state.input.endpoint())
+        self.inputs.values().map(|state| state.input.endpoint())
     }
 
     /// How many messages the inputs have missed, also those that were dropped.
@@ -213,7 +207,7 @@ impl<M: 'static> InputSet<M> {
 
     /// Whether no input has a source left.
     pub(super) fn is_closed(&self, shard: &Shard) -> bool {
-        self.states().all(|InputState { input, .. }| {
+        self.inputs.values().all(|InputState { input, .. }| {
             input.endpoint().close_if_due(shard);
             input.is_closed()
         })
@@ -485,7 +479,7 @@ impl<M> InputSet<M> {
     }
 
     pub(super) fn for_all(&mut self, mut each: impl FnMut(&mut dyn MergeInput<M>)) {
-        self.inputs.iter_mut().for_each(|(_, state)| each(&mut *state.input));
+        self.inputs.for_each_mut(|_, state| each(&mut *state.input));
     }
 }
 

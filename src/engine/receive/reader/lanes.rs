@@ -130,9 +130,11 @@ impl<T: Send + 'static> RunReader<T> {
             self.endpoint.remove_lane(key);
         }
 
-        if is_sparse(self.other_lane_count, self.other_lanes.capacity()) {
-            let len = self.other_lanes.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
-            self.other_lanes.truncate(len.max(LANES_RESERVED));
+        // Senders that have yet to send hold keys, too. A shorter table would be filled again for each of them.
+        if is_sparse(self.other_lane_count, self.other_lanes.capacity())
+            && let Some(keys) = self.endpoint.key_limit()
+        {
+            self.other_lanes.truncate(keys.max(LANES_RESERVED));
             shrink_list(&mut self.other_lanes, 0);
         }
     }

@@ -150,7 +150,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
         let mut handle = |seq, value| {
             f(seq, value);
             if let Some((jobs, _)) = self.as_worker() {
-                jobs.set_handled(seq);
+                jobs.list().set_handled(seq.get());
             }
         };
         handle(first.0, first.1);

@@ -12,15 +12,15 @@ mod work_queue;
 pub use future::SharedReceiving;
 
 use std::fmt;
-use std::num::NonZeroU64;
 use std::time::Duration;
 
-use super::endpoint::{Jobs, Worker};
+use super::endpoint::Jobs;
 use super::{Address, Receiver};
 use crate::engine::clock::Seq;
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
+use crate::engine::lane::Worker;
 use crate::engine::wait::Deadline;
-use crate::sync::{Arc, unique_id};
+use crate::sync::Arc;
 use future::TaskCall;
 use state::{CallKind, HasOutcome, Outcome, RecvCall};
 use work_queue::{WorkQueue, to_outcome};
@@ -89,7 +89,7 @@ pub struct SharedReceiver<T: Send + 'static> {
     /// Drops the receiver with the last handle. Wakers can keep the queue itself for longer.
     lifetime: Arc<CloseOnDrop<T>>,
     /// Names the handle among the receiver's [`Jobs`]. None if these are not counted.
-    id: Option<NonZeroU64>,
+    key: Option<usize>,
     /// The call of this handle as a `Stream`.
     stream: Option<Box<TaskCall<T>>>,
 }
@@ -115,12 +115,17 @@ impl<T: Send + 'static> Receiver<T> {
     /// ```
     pub fn into_shared(self) -> SharedReceiver<T> {
         let queue = WorkQueue::new(self);
-        let id = queue.address.endpoint.jobs.get().and_then(|_| new_id());
-        SharedReceiver { lifetime: Arc::new(CloseOnDrop(queue.clone())), queue, id, stream: None }
+        let lifetime = Arc::new(CloseOnDrop(queue.clone()));
+        SharedReceiver::new(queue, lifetime)
     }
 }
 
 impl<T: Send + 'static> SharedReceiver<T> {
+    fn new(queue: Arc<WorkQueue<T>>, lifetime: Arc<CloseOnDrop<T>>) -> Self {
+        let key = queue.address.endpoint.jobs.get().map(|jobs| jobs.list().add_handle());
+        Self { queue, lifetime, key, stream: None }
+    }
+
     /// Receives the next message and its sequence number; waits until there is one.
     ///
     /// # Blocking
@@ -250,7 +255,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
     /// Returns the receiver's jobs and this handle as their worker, if they are counted.
     #[inline]
     fn as_worker(&self) -> Option<(&Arc<Jobs>, Worker)> {
-        let worker = Worker { handle: self.id?.get(), address: std::ptr::from_ref(self).addr() };
+        let worker = Worker { handle: self.key?, address: std::ptr::from_ref(self).addr() };
         Some((self.queue.address.endpoint.jobs.get()?, worker))
     }
 
@@ -267,6 +272,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
     fn finish_job(&self) {
         if let Some((jobs, worker)) = self.as_worker() {
             jobs.finish_last(worker);
+            self.queue.address.shard.notify_drain();
         }
     }
 
@@ -319,13 +325,8 @@ fn to_result<T>(outcome: Outcome<T>) -> Result<(Seq, T), RecvTimeoutError> {
 impl<T: Send + 'static> Clone for SharedReceiver<T> {
     /// Creates another handle of the same receiver.
     fn clone(&self) -> Self {
-        let id = self.id.and_then(|_| new_id());
-        Self { queue: self.queue.clone(), lifetime: self.lifetime.clone(), id, stream: None }
+        Self::new(self.queue.clone(), self.lifetime.clone())
     }
-}
-
-fn new_id() -> Option<NonZeroU64> {
-    NonZeroU64::new(unique_id() + 1)
 }
 
 impl<T: Send + 'static> Drop for SharedReceiver<T> {
@@ -333,8 +334,9 @@ impl<T: Send + 'static> Drop for SharedReceiver<T> {
         if let Some(call) = &mut self.stream {
             call.abandon(&self.queue);
         }
-        if let Some((id, jobs)) = self.id.zip(self.queue.address.endpoint.jobs.get()) {
-            jobs.abandon_all_of(id.get());
+        if let Some((jobs, worker)) = self.as_worker() {
+            jobs.list().remove_handle(worker.handle);
+            self.queue.address.shard.notify_drain();
         }
     }
 }
