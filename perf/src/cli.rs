@@ -110,7 +110,7 @@ pub(crate) enum Command {
     },
     /// Runs one scene of `count crowds`.
     #[command(hide = true)]
-    Crowd { scene: String, others: usize },
+    Crowd { scene: String, column: usize },
     /// Runs all scenarios and the ablation, and writes a report: tables, data and pictures.
     All(AllArgs),
     /// Writes the report again from saved results.

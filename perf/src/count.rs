@@ -43,8 +43,9 @@ Instructions for one way of a round trip, with those of quinn and tokio. A subsc
 the clock runs 50 times slower here: about as much as the program does under valgrind.";
 
 const CROWDS_LEGEND: &str = "\
-Instructions for the calls of a row on one thread, among 10 and among 10,000 other handles. A count may at most
-double, unless its verdict says why it grows. A change of members or targets includes a try_recv, which applies it.";
+Instructions for the calls of a row on one thread: among 10 other handles, among 10,000, among 10,000 that have yet to
+send, and among the newest 3 of 10,000. No count may be more than twice the first, unless its verdict says why it grows
+with the handles of the present. A change of members or targets includes a try_recv, which applies it.";
 
 /// Counts what the names select, or everything if there are none. A name is that of a scenario, or in [`TABLES`].
 pub(crate) fn run(names: &[String], more: &[ContenderId], out: &mut impl Write) -> Result<()> {

@@ -110,7 +110,7 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
             count::slow_clock::start()?;
             node::run_trips(trips, bare)?;
         }
-        Command::Crowd { scene, others } => count::crowds::run(&scene, others)?,
+        Command::Crowd { scene, column } => count::crowds::run(&scene, column)?,
         Command::All(all) => run_all(&all, out)?,
         Command::Report(args) => {
             let document = args.document();

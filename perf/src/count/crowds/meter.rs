@@ -22,13 +22,14 @@ pub(super) fn callgrind_options() -> [String; 2] {
 pub(super) struct Row {
     call: &'static str,
     reason: &'static str,
+    is_final: bool,
     warm_up: u32,
     rounds: u32,
 }
 
 /// A row for a call that changes or inspects the handles.
 pub(super) fn row(call: &'static str) -> Row {
-    Row { call, reason: "", warm_up: 8, rounds: 64 }
+    Row { call, reason: "", is_final: false, warm_up: 8, rounds: 64 }
 }
 
 /// A row for messages. It spans a whole lane, so it includes work that only some of the messages do.
@@ -44,6 +45,11 @@ impl Row {
     /// Allows the count to grow with the number of handles. The table shows the reason.
     pub(super) fn may_grow(self, reason: &'static str) -> Self {
         Self { reason, ..self }
+    }
+
+    /// A row for a call that ends its handle. It runs once, so it may also free what the handles of a peak have left.
+    pub(super) fn once(self) -> Self {
+        Self { is_final: true, ..self.rounds(0, 1) }
     }
 
     /// Counts all of each round.
@@ -94,5 +100,5 @@ fn counted(call: &mut dyn FnMut()) {
 
 #[inline(never)]
 fn end_row(row: &Row) -> io::Result<()> {
-    writeln!(io::stdout(), "{}\t{}\t{}", row.rounds, row.call, row.reason)
+    writeln!(io::stdout(), "{}\t{}\t{}\t{}", row.rounds, row.call, row.reason, row.is_final)
 }

@@ -1,40 +1,45 @@
 //! The scenes: each makes many handles of one kind, and counts calls beside them.
 //!
 //! All runs on one thread, so the counts hardly vary. A call may leave work to the next pass. So the rows that
-//! change the handles count that pass too.
+//! change the handles count that pass too. This file has the senders and their receivers, and [`waiters`] the rest.
+
+mod waiters;
 
 use std::pin::{Pin, pin};
-use std::sync::{Arc, mpsc};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use mainspring::{Broadcaster, Engine, Group, Merge, Receiver, SharedReceiver};
+use mainspring::{Broadcaster, Engine, Group, Merge, Receiver};
 
-use super::meter::{Meter, Outcome, row, stream};
+use super::meter::{Meter, Outcome, Row, row, stream};
+use super::others::Others;
 
-/// Counts its rows among so many others.
-type Scene = fn(&Engine, usize) -> Outcome;
+/// Counts its rows among these others.
+type Scene = fn(&Engine, Others) -> Outcome;
 
-pub(super) const ALL: &[(&str, Scene)] = &[
-    ("quiet channels", channels),
-    ("silent senders", senders),
-    ("silent outboxes", outboxes),
-    ("silent broadcasters", broadcasters),
-    ("reading members", reading_members),
-    ("stuck skipping members", stuck_members),
-    ("groups of the member", groups_of_one_member),
-    ("merged channels", merged_channels),
-    ("merged groups", merged_groups),
-    ("targets of the outbox", targets),
-    ("members of a group target", group_target),
-    ("idle workers", idle_workers),
-    ("busy workers", busy_workers),
+/// The name of the others, the scene, and whether the others can send or be sent to.
+pub(super) const ALL: &[(&str, Scene, bool)] = &[
+    ("quiet channels", channels, true),
+    ("silent senders", senders, true),
+    ("silent outboxes", outboxes, true),
+    ("silent broadcasters", broadcasters, true),
+    ("reading members", reading_members, false),
+    ("stuck skipping members", stuck_members, false),
+    ("groups of the member", groups_of_one_member, true),
+    ("merged channels", merged_channels, true),
+    ("merged groups", merged_groups, true),
+    ("targets of the outbox", targets, true),
+    ("members of a group target", group_target, false),
+    ("idle workers", waiters::idle_workers, false),
+    ("busy workers", waiters::busy_workers, false),
+    ("waiting shared senders", waiters::waiting_senders, false),
+    ("waiters for the clock", waiters::clock_waiters, false),
+    ("open requests", waiters::requests, false),
+    ("slots", waiters::slots, true),
+    ("readers of the slot", waiters::slot_readers, false),
 ];
 
-/// The handles of a scene. They are never dropped, because that would only prolong the child.
-fn crowd<T>(others: usize, mut make: impl FnMut() -> Outcome<T>) -> Outcome<&'static mut [T]> {
-    Ok((0..others).map(|_| make()).collect::<Outcome<Vec<T>>>()?.leak())
-}
+const IN_TURN: &str = "each sends in turn, try_recv";
 
 fn poll<F: Future>(future: Pin<&mut F>) -> Poll<F::Output> {
     future.poll(&mut Context::from_waker(Waker::noop()))
@@ -73,20 +78,28 @@ macro_rules! receiving {
     };
 }
 
-/// Counts `Engine::close`, which ends a scene.
+fn reporting(engine: &Engine) -> Outcome {
+    row("Engine::stats").rounds(1, 1).may_grow("reports each handle").count(|| Ok(engine.stats()))
+}
+
+/// Counts the calls that concern all handles. `Engine::close` ends a scene.
 fn closing(engine: &Engine) -> Outcome {
-    let row = row("Engine::close").rounds(0, 1).may_grow("closes each handle");
+    reporting(engine)?;
+    let row = row("Engine::close").once().may_grow("closes each handle");
     row.count(|| Ok(engine.close(Duration::ZERO)))
 }
 
-fn channels(engine: &Engine, others: usize) -> Outcome {
-    let used_channel = || {
+fn channels(engine: &Engine, others: Others) -> Outcome {
+    let channel = |has_sent| {
         let (mut sender, mut receiver) = engine.channel();
-        sender.try_send(0_u64)?;
-        receiver.try_recv()?;
+        if has_sent {
+            sender.try_send(0_u64)?;
+            receiver.try_recv()?;
+        }
         Ok((sender, receiver))
     };
-    crowd(others, used_channel)?;
+    let used_channel = || channel(true);
+    others.crowd(engine, || channel(others.have_sent))?;
     let (mut sender, mut receiver) = used_channel()?;
 
     receiving!(receiver, sender.try_send(1));
@@ -99,45 +112,80 @@ fn channels(engine: &Engine, others: usize) -> Outcome {
     closing(engine)
 }
 
-fn senders(engine: &Engine, others: usize) -> Outcome {
-    let (mut sender, mut receiver) = engine.channel();
-    let used_sender = |receiver: &mut Receiver<u64>| {
-        let mut sender = engine.sender(&receiver.address())?;
-        sender.try_send(0)?;
+/// Counts the messages of the others to one receiver. `make` returns a further one of them, which has yet to send.
+fn sources<S>(
+    others: Others,
+    in_turn: Row,
+    (crowd, receiver): (&mut [S], &mut Receiver<u64>),
+    mut make: impl FnMut() -> Outcome<S>,
+    send: impl Fn(&mut S) -> Outcome,
+) -> Outcome {
+    let mut pass = |source: &mut S| {
+        send(source)?;
+        Ok(receiver.try_recv()?)
+    };
+    if others.have_sent {
+        let mut turns = (0..crowd.len()).cycle();
+        in_turn.count(|| pass(&mut crowd[turns.next().unwrap_or_default()]))?;
+    }
+    let newest = crowd.last_mut().ok_or("no others")?;
+    row("the newest sends, ends, and is replaced").count(|| {
+        send(newest)?;
+        *newest = make()?;
         receiver.try_recv()?;
+        ensure(receiver.try_recv().is_err())
+    })
+}
+
+fn senders(engine: &Engine, others: Others) -> Outcome {
+    let (mut sender, mut receiver) = engine.channel();
+    let address = receiver.address();
+    let new_sender = |receiver: &mut Receiver<u64>, has_sent| {
+        let mut sender = engine.sender(&address)?;
+        if has_sent {
+            sender.try_send(0)?;
+            receiver.try_recv()?;
+        }
         Ok(sender)
     };
-    let silent = crowd(others, || used_sender(&mut receiver))?;
+    let silent = others.crowd(engine, || new_sender(&mut receiver, others.have_sent))?;
 
     receiving!(receiver, sender.try_send(1));
-    let mut turn = 0;
-    stream("each sends in turn, try_recv").count(|| {
-        turn += 1;
-        silent[turn % others].try_send(1)?;
-        Ok(receiver.try_recv()?)
+    let make = || Ok(engine.sender(&address)?);
+    sources(others, stream(IN_TURN), (silent, &mut receiver), make, |sender| {
+        Ok(sender.try_send(1)?)
     })?;
-    row("a sender that sends once").count(|| used_sender(&mut receiver).map(drop))?;
+    row("a sender that sends once").count(|| new_sender(&mut receiver, true).map(drop))?;
+    reporting(engine)?;
     let receiver = receiver.into_shared();
     row("len of a shared receiver").count(|| Ok(receiver.len()))?;
-    row("Receiver::close").rounds(0, 1).may_grow("closes each sender").count(|| {
+    row("Receiver::close").once().may_grow("closes each sender").count(|| {
         receiver.close();
         Ok(())
     })
 }
 
-fn outboxes(engine: &Engine, others: usize) -> Outcome {
+fn outboxes(engine: &Engine, others: Others) -> Outcome {
     let mut receiver = engine.receiver();
-    let silent = crowd(others, || {
+    let address = receiver.address();
+    let make = || {
         let mut outbox = engine.outbox();
-        let target = outbox.add(&receiver.address())?;
-        outbox.send(target, 0_u64)?;
-        receiver.try_recv()?;
+        let target = outbox.add(&address)?;
+        Ok((outbox, target))
+    };
+    let silent = others.crowd(engine, || {
+        let (mut outbox, target) = make()?;
+        if others.have_sent {
+            outbox.send(target, 0_u64)?;
+            receiver.try_recv()?;
+        }
         Ok((outbox, target))
     })?;
 
     let (outbox, target) = &mut silent[0];
     receiving!(receiver, outbox.send(*target, 1));
-    Ok(())
+    let in_turn = stream(IN_TURN).may_grow("a pass polls the outboxes that are not yet idle");
+    sources(others, in_turn, (silent, &mut receiver), make, |(outbox, to)| Ok(outbox.send(*to, 1)?))
 }
 
 /// Counts how a member comes and goes. `resident` is a member that stays, and has nothing to read.
@@ -185,36 +233,40 @@ fn membership(engine: &Engine, group: &Group<u64>, resident: &mut Receiver<u64>)
         .count_part(|meter| change(meter, &mut || !group.broadcaster().is_closed()))
 }
 
-/// A new broadcaster, whose first message the member has received.
-fn used_broadcaster(group: &Group<u64>, member: &mut Receiver<u64>) -> Outcome<Broadcaster<u64>> {
+/// A new broadcaster. If it `has_sent`, the member has received its first message.
+fn new_broadcaster(
+    group: &Group<u64>,
+    member: &mut Receiver<u64>,
+    has_sent: bool,
+) -> Outcome<Broadcaster<u64>> {
     let mut broadcaster = group.broadcaster();
-    broadcaster.try_send(0)?;
-    member.try_recv()?;
+    if has_sent {
+        broadcaster.try_send(0)?;
+        member.try_recv()?;
+    }
     Ok(broadcaster)
 }
 
-fn broadcasters(engine: &Engine, others: usize) -> Outcome {
+fn broadcasters(engine: &Engine, others: Others) -> Outcome {
     let group = engine.group();
     let mut member = group.subscribe();
-    let silent = crowd(others, || used_broadcaster(&group, &mut member))?;
+    let silent = others.crowd(engine, || new_broadcaster(&group, &mut member, others.have_sent))?;
 
     receiving!(member, silent[0].try_send(1));
-    let mut turn = 0;
-    stream("each sends in turn, try_recv").count(|| {
-        turn += 1;
-        silent[turn % others].try_send(1)?;
-        Ok(member.try_recv()?)
+    let make = || Ok(group.broadcaster());
+    sources(others, stream(IN_TURN), (silent, &mut member), make, |broadcaster| {
+        Ok(broadcaster.try_send(1)?)
     })?;
     row("a broadcaster that sends once")
-        .count(|| used_broadcaster(&group, &mut member).map(drop))?;
+        .count(|| new_broadcaster(&group, &mut member, true).map(drop))?;
     membership(engine, &group, &mut member)?;
     closing(engine)
 }
 
-fn reading_members(engine: &Engine, others: usize) -> Outcome {
+fn reading_members(engine: &Engine, others: Others) -> Outcome {
     let group = engine.group();
     let mut broadcaster = group.broadcaster();
-    let members = crowd(others, || Ok(group.subscribe()))?;
+    let members = others.crowd(engine, || Ok(group.subscribe()))?;
     let read =
         |members: &mut [Receiver<u64>]| ensure(members.iter_mut().all(|it| it.try_recv().is_ok()));
 
@@ -234,11 +286,11 @@ fn reading_members(engine: &Engine, others: usize) -> Outcome {
     closing(engine)
 }
 
-fn stuck_members(engine: &Engine, others: usize) -> Outcome {
+fn stuck_members(engine: &Engine, others: Others) -> Outcome {
     // A member is stuck once its inbox is full. Small inboxes shorten the set-up.
     let group = engine.options().capacity(1_024).inbox(16).group()?;
     let mut broadcaster = group.broadcaster();
-    let stuck = crowd(others, || Ok(group.subscribe_skipping()))?;
+    let stuck = others.crowd(engine, || Ok(group.subscribe_skipping()))?;
     let mut member = group.subscribe_skipping();
     let mut pass = || {
         broadcaster.try_send(1)?;
@@ -256,80 +308,87 @@ fn stuck_members(engine: &Engine, others: usize) -> Outcome {
     // The backlog reads each member once in as many runs, so the row has to span these.
     row("a broadcaster that sends once")
         .rounds(1_024, 10_240)
-        .count(|| used_broadcaster(&group, &mut member).map(drop))?;
+        .count(|| new_broadcaster(&group, &mut member, true).map(drop))?;
     closing(engine)
 }
 
-fn groups_of_one_member(engine: &Engine, others: usize) -> Outcome {
+fn groups_of_one_member(engine: &Engine, others: Others) -> Outcome {
     let mut member = engine.receiver();
     let address = member.address();
-    let broadcasters = crowd(others, || {
+    let broadcasters = others.crowd(engine, || {
         let group = engine.group();
         group.join(&address)?;
-        used_broadcaster(&group, &mut member)
+        new_broadcaster(&group, &mut member, others.have_sent)
     })?;
 
     receiving!(member, broadcasters[0].try_send(1));
-    let group = broadcasters[others / 2].group();
+    let group = broadcasters[others.kept / 2].group();
     row("leave, join").count(|| {
         ensure(group.leave(&address))?;
         group.join(&address)?;
         ensure(member.try_recv().is_err())
     })?;
     row("a broadcaster that sends once")
-        .count(|| used_broadcaster(group, &mut member).map(drop))?;
-    row("Receiver::close").rounds(0, 1).may_grow("leaves each group").count(|| {
+        .count(|| new_broadcaster(group, &mut member, true).map(drop))?;
+    row("Receiver::close").once().may_grow("leaves each group").count(|| {
         member.close();
         Ok(())
     })
 }
 
-fn merged_channels(engine: &Engine, others: usize) -> Outcome {
-    let mut inputs = Vec::new();
-    let senders = crowd(others, || {
-        let (sender, receiver) = engine.channel();
-        inputs.push(receiver);
-        Ok(sender)
-    })?;
-    merging(inputs, &mut |input| Ok(senders[input].try_send(1)?))
+fn merged_channels(engine: &Engine, others: Others) -> Outcome {
+    merging(engine, others, || engine.channel(), |sender| Ok(sender.try_send(1)?))
 }
 
-fn merged_groups(engine: &Engine, others: usize) -> Outcome {
-    let mut inputs = Vec::new();
-    let broadcasters = crowd(others, || {
+fn merged_groups(engine: &Engine, others: Others) -> Outcome {
+    let make = || {
         let group = engine.group();
-        inputs.push(group.subscribe());
-        Ok(group.broadcaster())
-    })?;
-    merging(inputs, &mut |input| Ok(broadcasters[input].try_send(1)?))
+        let member = group.subscribe();
+        (group.broadcaster(), member)
+    };
+    merging(engine, others, make, |broadcaster| Ok(broadcaster.try_send(1)?))
 }
 
-/// Counts the calls of a merge. `send` sends to the input with this index.
-fn merging(inputs: Vec<Receiver<u64>>, send: &mut dyn FnMut(usize) -> Outcome) -> Outcome {
-    let others = inputs.len();
+/// Counts the calls of a merge. `make` returns a source and its input.
+fn merging<S: 'static>(
+    engine: &Engine,
+    others: Others,
+    make: impl FnMut() -> (S, Receiver<u64>),
+    send: impl Fn(&mut S) -> Outcome,
+) -> Outcome {
+    let (sources, inputs): (Vec<_>, Vec<_>) =
+        std::iter::repeat_with(make).take(others.made).unzip();
     let merge = Box::leak(Box::new(Merge::<u64>::new(inputs)?));
-    let mut turn = 0;
-    // The warm-up includes the first message of each lane, which allocates.
-    row("each sends in turn, try_recv").rounds(1_024 + others as u32, 1_024).count(|| {
-        turn += 1;
-        send(turn % others)?;
-        Ok(merge.try_recv()?)
-    })?;
-    receiving!(merge, send(0));
-    Ok(())
+    let sources = others.keep(engine, sources);
+    if others.have_sent {
+        let mut turns = (0..others.kept).cycle();
+        // The warm-up includes the first message of each lane, which allocates.
+        row(IN_TURN).rounds(1_024 + others.kept as u32, 1_024).count(|| {
+            send(&mut sources[turns.next().unwrap_or_default()])?;
+            Ok(merge.try_recv()?)
+        })?;
+    }
+    receiving!(merge, send(&mut sources[0]));
+    row("Merge::is_closed").count(|| ensure(!merge.is_closed()))?;
+    row("Merge::missed").rounds(0, 1).may_grow("adds up each input").count(|| Ok(merge.missed()))
 }
 
-fn targets(engine: &Engine, others: usize) -> Outcome {
+fn targets(engine: &Engine, others: Others) -> Outcome {
     let outbox = Box::leak(Box::new(engine.outbox()));
-    let targets = crowd(others, || {
+    let mut targets = others.make(|| {
         let mut receiver = engine.receiver();
         let target = outbox.add(&receiver.address())?;
-        outbox.send(target, 0_u64)?;
-        receiver.try_recv()?;
+        if others.have_sent {
+            outbox.send(target, 0_u64)?;
+            receiver.try_recv()?;
+        }
         Ok((target, receiver))
     })?;
+    for (target, _) in &mut targets[..others.made - others.kept] {
+        ensure(outbox.remove(*target))?;
+    }
 
-    let (target, resident) = &mut targets[others / 2];
+    let (target, resident) = &mut others.keep(engine, targets)[others.kept / 2];
     receiving!(resident, outbox.send(*target, 1));
     row("Outbox::len").count(|| Ok(outbox.len()))?;
     for (call, is_add_counted) in [("Outbox::add", true), ("Outbox::remove", false)] {
@@ -347,14 +406,16 @@ fn targets(engine: &Engine, others: usize) -> Outcome {
     Ok(())
 }
 
-fn group_target(engine: &Engine, others: usize) -> Outcome {
+fn group_target(engine: &Engine, others: Others) -> Outcome {
     let group = engine.group();
-    let members = crowd(others, || Ok(group.subscribe()))?;
+    let members = others.make(|| Ok(group.subscribe()))?;
     let outbox = Box::leak(Box::new(engine.outbox()));
     let target = outbox.add_group(&group)?;
+    outbox.try_send_next(target, 0)?;
+    let members = others.keep(engine, members);
 
     // `stamped` includes the delivery. The warm-up includes the first message to each member, which allocates.
-    row("send_next, stamped").rounds(64 + others as u32, 64).count(|| {
+    row("send_next, stamped").rounds(64 + others.kept as u32, 64).count(|| {
         outbox.try_send_next(target, 1_u64)?;
         Ok(outbox.stamped()?)
     })?;
@@ -372,7 +433,7 @@ fn group_target(engine: &Engine, others: usize) -> Outcome {
         let left = std::mem::replace(&mut last, group.subscribe());
         ensure(group.leave(&left.address()))?;
         outbox.try_send_next(target, 1)?;
-        ensure(group.len() == others + 1)?;
+        ensure(group.len() == others.kept + 1)?;
         Ok(outbox.stamped()?)
     })?;
     // A member closes with its last source.
@@ -384,73 +445,4 @@ fn group_target(engine: &Engine, others: usize) -> Outcome {
     let _broadcaster = group.broadcaster();
     while members[0].try_recv().is_ok() {}
     membership(engine, &group, &mut members[0])
-}
-
-/// Puts the index of a worker into the queue of those to poll.
-struct WorkerWaker {
-    worker: usize,
-    woken: mpsc::Sender<usize>,
-}
-
-impl Wake for WorkerWaker {
-    fn wake(self: Arc<Self>) {
-        self.woken.send(self.worker).ok();
-    }
-}
-
-fn idle_workers(engine: &Engine, others: usize) -> Outcome {
-    let (mut sender, mut receiver) = engine.channel();
-    let progress = receiver.progress();
-    let shared = receiver.into_shared();
-    let workers = &*crowd(others, || Ok(shared.clone()))?;
-    let calls = Vec::from_iter(workers.iter().map(SharedReceiver::recv_async)).leak();
-    let (woken, to_poll) = mpsc::channel();
-    let waker = |worker| Waker::from(Arc::new(WorkerWaker { worker, woken: woken.clone() }));
-    let wakers = Vec::from_iter((0..others).map(waker));
-    // Polls a worker until it waits. Returns whether it has received a message.
-    let mut run = |worker: usize| {
-        let mut context = Context::from_waker(&wakers[worker]);
-        let mut has_received = false;
-        while let Poll::Ready(Ok(_)) = Pin::new(&mut calls[worker]).poll(&mut context) {
-            calls[worker] = workers[worker].recv_async();
-            has_received = true;
-        }
-        has_received
-    };
-    ensure(!(0..others).any(&mut run))?;
-
-    // Only the wakers tell which worker gets a message: an offer expires if this process is delayed.
-    stream("send, recv_async, park").count(|| {
-        sender.try_send(1_u64)?;
-        while !run(to_poll.recv_timeout(Duration::from_secs(60))?) {}
-        Ok(())
-    })?;
-    row("a worker parks, and is dropped")
-        .count(|| ensure(poll(pin!(shared.clone().recv_async())).is_pending()))?;
-    row("Progress::now").count(|| Ok(progress.now()))?;
-    row("len of the receiver").count(|| Ok(shared.len()))
-}
-
-fn busy_workers(engine: &Engine, others: usize) -> Outcome {
-    let (mut sender, mut receiver) = engine.channel();
-    let progress = receiver.progress();
-    let shared = receiver.into_shared();
-    // A worker is busy with its message until it asks for the next one.
-    let mut employ = |worker: &SharedReceiver<u64>| {
-        sender.try_send(1)?;
-        Ok(worker.try_recv()?)
-    };
-    let workers = crowd(others, || {
-        let worker = shared.clone();
-        employ(&worker).map(|_| worker)
-    })?;
-
-    stream("send, try_recv").count(|| employ(&workers[others / 2]))?;
-    let mut turn = 0;
-    stream("send, each receives in turn").count(|| {
-        turn += 1;
-        employ(&workers[(turn - 1) % others])
-    })?;
-    row("a worker for one message").count(|| employ(&shared.clone()))?;
-    row("Progress::now").count(|| Ok(progress.now()))
 }
