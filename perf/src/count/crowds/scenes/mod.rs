@@ -82,9 +82,8 @@ fn reporting(engine: &Engine) -> Outcome {
     row("Engine::stats").rounds(1, 1).may_grow("reports each handle").count(|| Ok(engine.stats()))
 }
 
-/// Counts the calls that concern all handles. `Engine::close` ends a scene.
+/// Counts `Engine::close`, which ends a scene.
 fn closing(engine: &Engine) -> Outcome {
-    reporting(engine)?;
     let row = row("Engine::close").once().may_grow("closes each handle");
     row.count(|| Ok(engine.close(Duration::ZERO)))
 }
@@ -109,6 +108,7 @@ fn channels(engine: &Engine, others: Others) -> Outcome {
         meter.count(|| receiver.close());
         Ok(())
     })?;
+    reporting(engine)?;
     closing(engine)
 }
 
@@ -260,6 +260,7 @@ fn broadcasters(engine: &Engine, others: Others) -> Outcome {
     row("a broadcaster that sends once")
         .count(|| new_broadcaster(&group, &mut member, true).map(drop))?;
     membership(engine, &group, &mut member)?;
+    reporting(engine)?;
     closing(engine)
 }
 
@@ -283,6 +284,7 @@ fn reading_members(engine: &Engine, others: Others) -> Outcome {
     })?;
     row("len of the receiver").count(|| Ok(members[0].len()))?;
     membership(engine, &group, &mut members[0])?;
+    reporting(engine)?;
     closing(engine)
 }
 
