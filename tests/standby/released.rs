@@ -2,7 +2,11 @@
 //!
 //! `version_1/` was written by the first release with streams: the upload of `tests/journal/version_1` in small pieces,
 //! and then a writer's records, snapshot and prune. Each line of `messages` has a subject and its message. `stream` is
-//! that writer's file. Never write these files again.
+//! that writer's file. `mirror/` is the folder that a mirror of commit f014628c made from these messages. Never write
+//! these files again.
+
+use std::fs;
+use std::path::Path;
 
 use bytes::Bytes;
 use mainspring::journal::server_calls::Label;
@@ -11,7 +15,7 @@ use mainspring::journal::{Error, Mirror, Postcard, StreamRefusal};
 use crate::decoding::check_bytes;
 use crate::machine::Machine;
 use crate::simulation::World;
-use crate::support::{assert_fails, drain, messages_of};
+use crate::support::{assert_fails, drain, engine_after, messages_of};
 
 pub(crate) fn version_1() -> impl Iterator<Item = (&'static str, Bytes)> {
     include_str!("version_1/messages").lines().map(|line| {
@@ -53,6 +57,31 @@ fn a_stream_of_version_1_is_mirrored_and_its_bookmark_is_read() {
     machine.disk.put("stream", Some(include_bytes!("version_1/stream").into()));
     world.lock().messages.pop_first();
     assert_records_of_version_1(&machine.mirror().unwrap());
+}
+
+#[test]
+fn the_folder_of_a_mirror_of_version_1_is_kept_and_its_standby_takes_over() {
+    let world = world_of_version_1();
+    let machine = Machine::new(&world);
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/standby/version_1/mirror");
+    for file in fs::read_dir(released).unwrap().map(Result::unwrap) {
+        machine.disk.put(file.file_name().to_str().unwrap(), Some(fs::read(file.path()).unwrap()));
+    }
+    let files = machine.files();
+
+    // A mirror that did not trust its folder would need the first message.
+    world.lock().messages.pop_first();
+    let mirror = machine.mirror().unwrap();
+    assert_records_of_version_1(&mirror);
+    assert_eq!(machine.files(), files);
+
+    let builder = machine.claim(mirror).unwrap().into_journal("quotes/3", Postcard).unwrap();
+    let engine = engine_after(builder.last());
+    let (mut sender, input) = engine.channel::<String>();
+    let journal = builder.input(input, |it| it).start(&engine).unwrap();
+    journal.wait_for(sender.send_stamped("next".into()).unwrap()).unwrap();
+    let (entries, _) = drain(&mut journal.read_after(9.into()).unwrap());
+    assert_eq!(messages_of(&entries), ["short".into(), "long ".repeat(20), "next".into()]);
 }
 
 /// Changes one byte of a message, and gives it a right sum again. It is the last message then.
