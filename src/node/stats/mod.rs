@@ -31,7 +31,7 @@ pub struct NodeStats {
     pub peers: Vec<PeerStats>,
     /// Its topics, by name.
     pub topics: Vec<TopicStats>,
-    /// The version of mainspring that it runs, such as `0.1.2`.
+    /// The version of mainspring that it runs, such as `0.1.3`.
     ///
     /// It has 1 to 64 ASCII letters, digits and `.+-`, so it is safe to print. It is `0.1.0` for a node that states no
     /// version, and `unknown` for a node that states a text of another form.
