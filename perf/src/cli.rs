@@ -33,6 +33,7 @@ Examples:
   cargo perf report out/results.json --report out    writes the report again from saved results
   cargo perf count forms                        instructions for each form of receiving, and its limit
   cargo perf count crowds                       instructions for each call among 10 and 10,000 handles
+  cargo perf against f014628c                   what has become slower since a commit (Linux)
   cargo perf chat-server                        the example chat with 5,000 sockets (Linux)
   cargo perf busy                               blocking calls beside threads that compute (Linux)
   cargo perf cores                              one engine on more and more cores
@@ -168,6 +169,12 @@ pub(crate) enum Command {
     Objects {
         #[arg(default_value_t = 15, help = "How often each library has its turn")]
         rounds: u32,
+    },
+    /// Compares the checkout with earlier commits, and fails if it has become slower or larger.
+    #[command(disable_help_flag = true)]
+    Against {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
     },
     /// Compares the journal with a bare loop, okaywal, raft-engine and JetStream. PERF_DISK=DIR chooses the disk.
     Journal {

@@ -155,6 +155,7 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
         Command::Journal { rounds, busy } => {
             run_apart("journal", &[rounds.into(), busy.into()], "gcc")?;
         }
+        Command::Against { args } => run_against(&args)?,
         Command::Objects { rounds } => run_apart("objects", &[rounds.into()], "libssl-dev")?,
     }
     Ok(())
@@ -170,6 +171,16 @@ fn run_apart(folder: &str, args: &[u64], packages: &str) -> Result<()> {
         .status()?;
     let hint = format!("perf/{folder} failed; on Debian it needs {packages}");
     if status.success() { Ok(()) } else { Err(Failure::Child(hint)) }
+}
+
+/// Runs the package `against`, and exits with its status.
+fn run_against(args: &[String]) -> Result<()> {
+    let status = std::process::Command::new(env!("CARGO"))
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+        .arg("perf-against")
+        .args(args)
+        .status()?;
+    std::process::exit(status.code().unwrap_or(1))
 }
 
 fn run_trials(trials: &[Trial], args: &RunArgs, out: &mut impl Write) -> Result<()> {

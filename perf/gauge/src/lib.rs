@@ -14,7 +14,7 @@
 //! 2. `placement`: near and far cores. `figure`: the rounds of one placement, their verdict, and when they are void.
 //! 3. `record`: the stored figures of one part of the manual. `tally`: collects them.
 //! 4. `text`, `table`, `headline`, `summary`, `plot` and `latency`: the output. `manual`: where it stands.
-//! 5. `computing`: threads that keep the cores busy during a run.
+//! 5. `computing`: threads that keep the cores busy during a run. `source`: builds with another commit's library.
 
 mod computing;
 mod figure;
@@ -25,6 +25,7 @@ mod manual;
 mod placement;
 mod plot;
 mod record;
+mod source;
 mod stats;
 mod summary;
 mod table;
@@ -40,6 +41,7 @@ pub use manual::{Page, stale_pages};
 pub use placement::{Placement, Placements};
 pub use plot::picture;
 pub use record::{Comparison, Head, Record};
+pub use source::{Program, Source, output_of};
 pub use stats::{Interval, Quartiles, median};
 pub use summary::{HEADLINE, Summary};
 pub use table::comparison_table;

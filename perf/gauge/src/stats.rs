@@ -22,7 +22,7 @@ impl Quartiles {
     }
 }
 
-/// A median, and the interval in which the true median lies with a probability of 95 %.
+/// A median, and the interval in which the true median lies, by default with a probability of 95 %.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(from = "[f64; 3]", into = "[f64; 3]")]
 pub struct Interval {
@@ -38,9 +38,15 @@ impl Interval {
     /// Takes two of the samples as limits, which assumes nothing about their distribution. Fewer
     /// than six samples give their whole range, and none give NaN.
     pub fn of(samples: impl IntoIterator<Item = f64>) -> Self {
+        Self::with_confidence(0.95, samples)
+    }
+
+    /// Takes two samples as limits, between which the true median lies with this probability. Too few samples for
+    /// that give their whole range.
+    pub fn with_confidence(confidence: f64, samples: impl IntoIterator<Item = f64>) -> Self {
         let sorted = sorted(samples);
         let median = quantile(&sorted, 0.5);
-        let outside = outside_interval(sorted.len());
+        let outside = outside_interval(sorted.len(), (1.0 - confidence) / 2.0);
         let low = sorted.get(outside).copied().unwrap_or(median);
         let high = sorted.iter().nth_back(outside).copied().unwrap_or(median);
         Self { low, median, high }
@@ -74,14 +80,14 @@ pub fn median(samples: impl IntoIterator<Item = f64>) -> f64 {
 
 /// How many of `count` samples lie outside the interval at each end.
 ///
-/// The number of samples below the true median is binomial. Each tail may have 2.5 %.
-fn outside_interval(count: usize) -> usize {
+/// The number of samples below the true median is binomial. Each tail may have the probability `tail_max`.
+fn outside_interval(count: usize, tail_max: f64) -> usize {
     // Logarithms, because the first terms underflow from about a thousand samples on.
     let mut ln_term = count as f64 * 0.5_f64.ln();
     let mut tail = 0.0;
     for below in 0..count {
         tail += ln_term.exp();
-        if tail > 0.025 {
+        if tail > tail_max {
             return below.saturating_sub(1);
         }
         ln_term += ((count - below) as f64 / (below + 1) as f64).ln();

@@ -1,0 +1,42 @@
+//! The losses that are accepted, because they buy something of more worth.
+
+/// A row may cost more than with some commits.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Price {
+    pub(crate) row: &'static str,
+    /// The first eight digits of each commit. Against any other commit, the row has to keep its cost.
+    pub(crate) against: &'static [&'static str],
+    /// The greatest ratio that is accepted. A row that surely lies above it fails.
+    pub(crate) ratio_max: f64,
+    pub(crate) reason: &'static str,
+}
+
+pub(crate) const ACCEPTED: &[Price] = &[
+    Price {
+        row: "pipeline-8-busy",
+        against: &["f014628c"],
+        ratio_max: 2.5,
+        reason: "In a flood, threads yield again before they park, so that programs with more threads than cores keep \
+                 their throughput. Beside threads that compute, a flooded pipeline is thus as slow as in 0.1.1.",
+    },
+    Price {
+        row: "after-flood-busy-p90",
+        against: &["f014628c"],
+        ratio_max: 1000.0,
+        reason: "For up to 256 ms after a flood, the threads that its sender wakes still yield before they park. \
+                 Beside threads that compute, they can wait for a time slice, as in 0.1.1.",
+    },
+];
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_price_names_a_row_and_eight_digits_of_its_commits() {
+        for price in ACCEPTED {
+            assert!(scenarios::ROWS.iter().any(|row| row.0 == price.row), "{price:?}");
+            assert!(price.against.iter().all(|commit| commit.len() == 8), "{price:?}");
+        }
+    }
+}
