@@ -40,10 +40,10 @@ Examples:
   cargo perf against 1cfb0be3 --new f014628c         one release beside another
   cargo perf against HEAD~3 --rows stream,keyed-16 --minutes 1
 
-`cargo perf-against` is the same command, and does not build the peers of `cargo perf` first. It needs Linux, two cores
-that do nothing else, and the history of the clone. perf/against/src/prices.rs lists the losses that are accepted.
+`cargo perf-against` is the same command, and does not build the peers of `cargo perf` first. It needs Linux, two \
+cores that do nothing else, and the history of the clone. perf/against/src/prices.rs lists the accepted losses.
 
-Exit status: 0 if no row has surely lost over 10 %, other than by an accepted price. 1 if a row has, or if a run has
+Exit status: 0 if no row has surely lost over 10 %, other than by an accepted price. 1 if a row has, or if a run has \
 panicked, hung or lost messages. 2 if the command line is wrong, or if the comparison could not run.";
 
 /// Compares the time and the memory of the checkout with those of earlier commits.

@@ -32,7 +32,10 @@ pub(crate) fn run(
         }
         if began.elapsed() >= next_progress {
             let (spent, all) = (began.elapsed().as_secs(), time.as_secs());
-            eprintln!("{spent} of {all} s: sweep {sweep}, {open} of {} rows are open", rows.len());
+            eprintln!(
+                "{spent} s, planned {all} s: sweep {sweep}, {open} of {} rows are open",
+                rows.len()
+            );
             next_progress = began.elapsed() + PROGRESS_EVERY;
         }
         for row in rows.iter_mut() {

@@ -56,7 +56,8 @@ impl Side {
     /// Runs a row once, in a new process, and returns its cost.
     pub(crate) fn run(&self, row: &str, layout: usize) -> io::Result<f64> {
         let folder = tempfile::tempdir_in(&self.folder)?;
-        let output = output_of(Command::new(self.program(layout)).arg(row).current_dir(&folder))?;
+        let output = output_of(Command::new(self.program(layout)).arg(row).current_dir(&folder))
+            .map_err(|error| io::Error::other(format!("{error}; stderr has the cause")))?;
         let cost = output.parse().ok().filter(|cost: &f64| cost.is_normal() && *cost > 0.0);
         cost.ok_or_else(|| io::Error::other(format!("the run has printed {output:?} as its cost")))
     }
