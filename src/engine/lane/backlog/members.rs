@@ -40,6 +40,8 @@ pub(super) struct Member {
     /// The backlog's last serial number when the member left, or one beyond all. Later lanes do not concern the member.
     /// Neither does what expires later, since a former member has its own limit.
     pub(super) left_at: u64,
+    /// How far the group's lanes had expired then, or an index beyond all.
+    expired_when_left: u64,
     /// The member was removed, and a heavy barrier has passed since.
     pub(super) is_revoked: bool,
     /// The runs behind the bookmark of a plain member that was removed. It reports them as lost, by their numbers.
@@ -94,9 +96,16 @@ impl Member {
         self.hidden.iter().find(|(serial, _)| *serial == lane.serial).map_or(0, |(_, tail)| *tail)
     }
 
-    /// Returns the index below which the messages of a lane have expired for the member, or 0.
+    /// Returns the index below which the messages of a lane have expired for the member, or 0. That never falls.
+    ///
+    /// The released lanes expire in the order of their indexes. So one index tells how far each of them had expired
+    /// when the member left, if it had begun to.
     pub(super) fn expired_below(&self, lane: &LaneEntry) -> u64 {
-        if self.cursor.skips() && lane.expired_at <= self.left_at { lane.expired_to } else { 0 }
+        if self.cursor.skips() && lane.expired_at <= self.left_at {
+            lane.expired_to.min(self.expired_when_left)
+        } else {
+            0
+        }
     }
 
     /// A skipping member that rests cannot begin to read an expired lane any more.
@@ -127,6 +136,14 @@ impl State {
             let open = self.members.values().filter(|member| stays_open(member));
             let cursors: Vec<_> = open.map(|member| member.cursor.clone()).collect();
             cursors.iter().for_each(|cursor| cursor.end_locked(self, inboxes));
+        }
+    }
+
+    /// Notes that later lanes and expiries do not concern a member, unless it has left before.
+    fn set_left(&mut self, id: usize) {
+        if let Some(member) = self.members.get_mut(id).filter(|member| !member.has_left()) {
+            member.left_at = self.serial;
+            member.expired_when_left = self.expired_to;
         }
     }
 
@@ -164,10 +181,10 @@ impl GroupBacklog {
     /// Has a member get no further broadcast.
     pub(super) fn set_end(&self, state: &mut State, id: usize) {
         state.detach(id);
+        state.set_left(id);
         let member = &mut state.members[id];
         if member.is_current() {
             (member.end, member.end_seq) = (state.records.end, state.records.last_seq);
-            member.left_at = member.left_at.min(state.serial);
             state.listeners -= usize::from(member.cursor.has_begun());
             self.current_members.set(self.current_members.get() - 1);
         }
@@ -214,6 +231,7 @@ impl Cursor {
             cuts_up_to: 0,
             lapped_until: 0,
             left_at: u64::MAX,
+            expired_when_left: NO_INDEX,
             is_revoked: false,
             revoked_runs: Box::default(),
             is_counted,
@@ -250,11 +268,7 @@ impl Cursor {
 
     /// Notes that the member leaves. The dispatcher [ends](Self::end) it.
     pub(crate) fn leave(&self) {
-        let State { members, serial, .. } = &mut *self.backlog.lock();
-        members
-            .get_mut(self.id())
-            .into_iter()
-            .for_each(|member| member.left_at = member.left_at.min(*serial));
+        self.backlog.lock().set_left(self.id());
     }
 
     /// For the dispatcher: the member gets no further broadcast.

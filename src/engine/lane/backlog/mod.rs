@@ -143,6 +143,8 @@ struct State {
     past_stalls: u64,
     /// What skipping members keep of the released lanes, by index.
     newest: Newest<usize>,
+    /// The highest index below which a lane has expired.
+    expired_to: u64,
     /// The lanes that have expired as a whole since their holders were last looked for.
     expired: Vec<usize>,
     /// The lanes that no member needs. A pass must not drop their messages, so it leaves them to the next other call.

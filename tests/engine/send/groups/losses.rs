@@ -201,3 +201,19 @@ fn a_batch_goes_on_behind_a_gap() {
         assert_eq!(values, [100, 2, 3, 4]);
     }
 }
+
+/// The member has passed over a part of the first lane when the rest of that lane expires.
+#[test]
+fn what_a_member_had_lost_when_it_left_stays_lost() {
+    let group = group_of(&Engine::builder().inbox(1).build().unwrap(), 4);
+    let (mut chart, mut open) = (group.subscribe_skipping(), group.broadcaster());
+    (100..102).for_each(|value| _ = open.send_stamped(value).unwrap());
+    group.broadcaster().send_batch(0..4).unwrap();
+    group.broadcaster().send_batch(4..6).unwrap();
+    assert!(group.leave(&chart.address()));
+    assert_eq!([chart.recv().unwrap().1, chart.recv().unwrap().1], [100, 101]);
+    assert_eq!(chart.len(), 4);
+
+    group.broadcaster().send_batch(6..10).unwrap();
+    assert_eq!((values(&mut chart), chart.missed()), (Vec::from_iter(2..6), 2));
+}
