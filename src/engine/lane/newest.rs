@@ -27,6 +27,13 @@ impl<Owner> Newest<Owner> {
         self.runs.insert(age, (indexes, owner));
     }
 
+    /// Forgets the runs of owners that have lost their messages in another way, so that these displace no others.
+    pub(super) fn forget(&mut self, is_lost: impl Fn(&Owner) -> bool) {
+        for (_, (indexes, _)) in self.runs.extract_if(.., |_, (_, owner)| is_lost(owner)) {
+            self.len -= indexes.end - indexes.start;
+        }
+    }
+
     /// Keeps so many messages. Tells `expire` below which index an owner has lost the others.
     pub(super) fn keep(&mut self, messages: u64, mut expire: impl FnMut(&Owner, u64)) {
         while self.len > messages

@@ -338,7 +338,9 @@ impl Cursor {
         let Some(member) = state.members.get_mut(id) else { return Released::default() };
         member.is_revoked = true;
 
-        if !self.skips() && self.has_begun() {
+        if self.skips() {
+            member.inbox.revoke_membership(member.key);
+        } else if self.has_begun() {
             let (member, mut runs) = (&state.members[id], Vec::new());
             if let Some(bookmark) = member.bookmark {
                 state.walk(member, bookmark, usize::MAX, |_, next| {

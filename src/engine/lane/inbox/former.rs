@@ -65,6 +65,14 @@ impl Skipping {
         });
     }
 
+    /// Has the messages of a membership count against the limit no longer, if that has ended.
+    pub(super) fn revoke(&mut self, key: u32) {
+        if let Some(former) = self.former.get_mut(&key).filter(|former| former.kept_end > 0) {
+            former.kept_end = 0;
+            self.newest.forget(|&owner| owner == (key, former.serial));
+        }
+    }
+
     /// The key of a lane or a membership is free.
     pub(super) fn remove(&mut self, key: u32) {
         if self.former.remove(&key).is_some() && self.former.is_empty() {

@@ -49,6 +49,13 @@ impl Inbox {
         }
     }
 
+    /// Notes that the member was removed from a group, which it may have left before.
+    pub(in crate::engine::lane) fn revoke_membership(&self, key: u32) {
+        if let Some(skipping) = &mut self.lock_overflow().skipping {
+            skipping.revoke(key);
+        }
+    }
+
     /// Replaces the entries of lost memberships by their counts.
     #[cold]
     fn compact(&self, overflow: &mut Overflow) {

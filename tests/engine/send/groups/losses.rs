@@ -217,3 +217,19 @@ fn what_a_member_had_lost_when_it_left_stays_lost() {
     group.broadcaster().send_batch(6..10).unwrap();
     assert_eq!((values(&mut chart), chart.missed()), (Vec::from_iter(2..6), 2));
 }
+
+#[test]
+fn messages_that_a_removal_has_taken_displace_none_of_other_groups() {
+    let engine = Engine::new();
+    let groups = [(); 3].map(|()| group_of(&engine, 4));
+    let mut feeds = groups.each_ref().map(Group::broadcaster);
+    let mut chart = groups[0].subscribe_skipping();
+    chart.keep_open().unwrap();
+    for (nth, (group, feed)) in (0..).zip(groups.iter().zip(&mut feeds)) {
+        group.join(&chart.address()).unwrap();
+        feed.send_batch(2 * nth..2 * nth + 2).unwrap();
+        assert!(group.leave(&chart.address()));
+        assert!(nth != 1 || group.remove(&chart.address()));
+    }
+    assert_eq!((values(&mut chart), chart.missed()), (vec![0, 1, 4, 5], 2));
+}
