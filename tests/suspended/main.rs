@@ -5,7 +5,7 @@
 //!
 //! [`calls`] has the calls, [`scene`] the channel, and [`stepping`] and [`breakpoint`] the suspension. Linux on x86-64.
 //!
-//! [`races`] is a second test, which suspends several calls at once.
+//! [`races`] is a second test, which suspends several calls at once. [`peaks`] counts the instructions of calls.
 //!
 //! On a system that allows no breakpoints, `all` steps to each instruction, and takes up to an hour.
 
@@ -17,6 +17,7 @@ mod breakpoint;
 mod calls;
 #[path = "../support/effort.rs"]
 mod effort;
+mod peaks;
 mod races;
 mod scene;
 #[path = "../support/skipped.rs"]
@@ -33,10 +34,9 @@ use stepping::{Place, last_path};
 /// breakpoint itself, for ever.
 const STEPPED_MAX: usize = if cfg!(debug_assertions) { isize::MAX as usize } else { 500 };
 
-/// One test, since the process has one handler, and one thread is stepped at a time.
 #[test]
 fn a_suspended_call_stops_no_other_sender() {
-    stepping::install();
+    let _stepping = stepping::install();
     let ways = [Receiving::Parked, Receiving::Polling, Receiving::Busy, Receiving::Merging];
     let ways_per_call = effort::repeats(ways.len() as u64) as usize;
     // With a low `MAINSPRING_EFFORT`, each call meets only some of these receivers, and the next call meets others.

@@ -10,6 +10,8 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 
+use parking_lot::{Mutex, MutexGuard};
+
 use crate::breakpoint::break_at;
 
 pub(crate) const TRAP_FLAG: i64 = 0x100;
@@ -101,10 +103,14 @@ fn wait_for_test() {
     socket.read_exact(&mut [0]).unwrap();
 }
 
-/// Installs the handler of the traps.
-pub(crate) fn install() {
+/// Installs the handler of the traps. Other tests wait here until the result is dropped, since only one thread can be
+/// stepped at a time.
+#[must_use]
+pub(crate) fn install() -> MutexGuard<'static, ()> {
+    static IN_USE: Mutex<()> = Mutex::new(());
     // SAFETY: the handler uses only atomics, and sockets that exist before the first trap.
     unsafe { handle_traps(on_trap) };
+    IN_USE.lock()
 }
 
 /// Sets the process's handler of SIGTRAP.
@@ -145,6 +151,12 @@ pub(crate) fn suspend(
         socket.write_all(&[0]).unwrap();
         left == 0
     })
+}
+
+/// Returns how many instructions a call takes, without those of the allocator.
+pub(crate) fn instructions_of(mut call: impl FnMut() + Send) -> usize {
+    suspend(Place::After(u64::MAX), &mut call, || ());
+    PATH_LEN.load(SeqCst)
 }
 
 /// A thread's first look at tokio's budget registers a destructor, under the lock of the dynamic loader. No thread can
