@@ -165,6 +165,42 @@ fn a_prefaulted_member_allocates_nothing_for_its_first_backlog() {
 }
 
 #[test]
+fn a_prefaulted_group_with_one_broadcaster_takes_fifty_bytes_for_each_slot() {
+    let engine = Engine::new();
+    let mut handles = None;
+    let bytes = kept_by(|| {
+        let group = engine.options::<u64>().capacity(65_536).prefault().group().unwrap();
+        handles = Some((group.subscribe(), group.broadcaster()));
+    });
+    assert!(bytes < 65_536 * (50 + 8) + 32_768, "{bytes} bytes");
+}
+
+/// Goal: the longest backlog fits. Method: each message is a run, the member does not read, and a lost message of the
+/// first lane follows each kept one of the others.
+#[test]
+fn a_prefaulted_group_allocates_nothing_for_lost_messages_between_kept_ones() {
+    for (capacity, lanes) in [(1, 1), (1, 2), (256, 1), (256, 2), (256, 3)] {
+        let engine = Engine::new();
+        let group = engine.options().capacity(capacity).prefault().group().unwrap();
+        let mut stuck = group.subscribe_skipping();
+        let mut busy = group.broadcaster();
+        let mut others = Vec::from_iter((1..lanes).map(|_| group.broadcaster()));
+        send_runs(&engine, &mut busy, 1);
+        assert_eq!(read_all(&mut stuck), 1);
+
+        let asked = asked_by(|| {
+            for nth in 0..capacity * others.len() {
+                send_runs(&engine, &mut others[nth / capacity], 1);
+                send_runs(&engine, &mut busy, 1);
+            }
+            send_runs(&engine, &mut busy, 20 * capacity);
+            assert!(read_all(&mut stuck) > capacity * others.len());
+        });
+        assert_eq!(asked, (0, 0), "{lanes} lanes of {capacity}");
+    }
+}
+
+#[test]
 fn memory_returns_after_a_rare_large_backlog() {
     for skips in [false, true] {
         let engine = Engine::new();

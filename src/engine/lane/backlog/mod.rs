@@ -198,8 +198,9 @@ impl GroupBacklog {
     pub(crate) fn preallocate(&self) {
         let state = &mut *self.lock();
         if !std::mem::replace(&mut state.is_preallocated, true) {
-            state.lanes.for_each_mut(|_, lane| lane.spans.reserve(self.capacity));
-            self.reserve_records(state);
+            self.reserve_spans(state);
+            // Lanes that have gone can have left records.
+            self.reserve_records(state, state.records.len());
         }
     }
 
@@ -214,8 +215,25 @@ impl GroupBacklog {
         self.capacity
     }
 
-    fn reserve_records(&self, state: &mut State) {
-        // At worst each message has a record, and lost ones lie between them. A compaction has to leave some room.
-        state.records.reserve(self.capacity.saturating_mul(3 * state.lanes.len()));
+    /// Allocates the records for the longest backlog of the present lanes, and for `more`.
+    fn reserve_records(&self, state: &mut State, more: usize) {
+        // At worst each message has a record, and a dead one follows it. But the lane of the last dead record has all
+        // its messages behind that. So one lane adds no dead records, except for a first one.
+        let lanes = (2 * state.lanes.len()).saturating_sub(1);
+        state
+            .records
+            .reserve_with_slack(self.capacity.saturating_mul(lanes).saturating_add(1 + more));
+    }
+
+    /// Allocates the spans of each lane. The messages of a group's only lane add at most one.
+    fn reserve_spans(&self, state: &mut State) {
+        let is_alone = state.lanes.len() == 1;
+        state.lanes.for_each_mut(|_, LaneEntry { spans, .. }| {
+            spans.reserve(if is_alone {
+                self.capacity.min(2 * (spans.len() + 1))
+            } else {
+                self.capacity
+            });
+        });
     }
 }

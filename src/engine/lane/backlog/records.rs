@@ -11,6 +11,9 @@ use crate::engine::lane::inbox::{RecentPeak, Run};
 /// In `lane`: the record stands for dead ones. Its numbers need not be adjacent.
 const NO_LANE: usize = usize::MAX;
 
+/// A compaction leaves a free place for so many records, so that the next one does not follow at once.
+const RECORDS_PER_FREE_PLACE: usize = 4;
+
 /// Messages of one lane whose indexes, sequence numbers and slots are adjacent.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Record {
@@ -54,6 +57,11 @@ impl Records {
             self.queue.resize(records, Record::default());
             self.queue.truncate(len);
         }
+    }
+
+    /// Allocates so much memory that a compaction which leaves so many records allocates none.
+    pub(super) fn reserve_with_slack(&mut self, records: usize) {
+        self.reserve(records.saturating_add(records.div_ceil(RECORDS_PER_FREE_PLACE)));
     }
 
     /// Frees the memory beyond so many records. False if that is little.
@@ -139,8 +147,7 @@ impl Records {
         }
         self.queue.truncate(len);
 
-        // The next compaction must not follow at once.
-        if 4 * len > 3 * self.queue.capacity() {
+        if len + len.div_ceil(RECORDS_PER_FREE_PLACE) > self.queue.capacity() {
             self.queue.reserve(len);
         }
     }

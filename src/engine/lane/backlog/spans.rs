@@ -23,6 +23,10 @@ pub(super) struct Spans {
 }
 
 impl Spans {
+    pub(super) fn len(&self) -> usize {
+        self.queue.len()
+    }
+
     /// Allocates the memory for so many spans, and touches it.
     pub(super) fn reserve(&mut self, spans: usize) {
         let len = self.queue.len();
