@@ -111,8 +111,8 @@ impl GroupBacklog {
             return false;
         }
 
-        for nth in scattered(among.unwrap_or(state.members.keys()).len()) {
-            let member = among.unwrap_or(state.members.keys())[nth];
+        for nth in scattered(among.map_or_else(|| state.members.len(), <[_]>::len)) {
+            let member = among.unwrap_or_else(|| state.members.keys())[nth];
             while let Some(call) = held(state, member) {
                 state.add_call(call);
                 reach_members(self.common.announce_slot_wait(state.records.end));
@@ -179,8 +179,8 @@ fn reach_members(is_heavy: bool) {
     }
 }
 
-/// Returns the numbers below `len` in the order of their reversed bits. Members tend to read in the order of their list,
-/// or in the opposite one. Each call then leaves about half of the holders.
+/// Returns the numbers below `len` in the order of their reversed bits. Members tend to read in the order of their
+/// list, or in the opposite one. Each call then leaves about half of the holders.
 fn scattered(len: usize) -> impl Iterator<Item = usize> {
     let size = len.next_power_of_two();
     (0..size)

@@ -207,10 +207,12 @@ fn a_batch_goes_on_behind_a_gap() {
 fn what_a_member_had_lost_when_it_left_stays_lost() {
     let group = group_of(&Engine::builder().inbox(1).build().unwrap(), 4);
     let (mut chart, mut open) = (group.subscribe_skipping(), group.broadcaster());
+    // Otherwise the last lane would have no reader, and so displace nothing.
+    let _desk = group.subscribe();
     (100..102).for_each(|value| _ = open.send_stamped(value).unwrap());
     group.broadcaster().send_batch(0..4).unwrap();
     group.broadcaster().send_batch(4..6).unwrap();
-    assert!(group.leave(&chart.address()));
+    chart.close();
     assert_eq!([chart.recv().unwrap().1, chart.recv().unwrap().1], [100, 101]);
     assert_eq!(chart.len(), 4);
 
