@@ -53,12 +53,14 @@ impl GroupLane {
         let state = &mut *guard;
         // Before the entries are written: the members learn of a stream with its first run.
         backlog.follow_stream(state, *id, len, distance, keeps_flag);
-        if state.listeners > 0 || !state.pass_over_unheard(*id, first_seq, len) {
-            // The slots of a run are adjacent, so it ends where a piece of the ring does.
-            let done = backlog.hand_out_part(state, *id, first_seq, len, inboxes);
-            if done < len {
-                backlog.hand_out_rest(state, *id, first_seq + done, len - done, inboxes);
-            }
+        if state.listeners == 0 {
+            state.unheard += len;
+        }
+
+        // The slots of a run are adjacent, so it ends where a piece of the ring does.
+        let done = backlog.hand_out_part(state, *id, first_seq, len, inboxes);
+        if done < len {
+            backlog.hand_out_rest(state, *id, first_seq + done, len - done, inboxes);
         }
 
         // After the entries: a member that finds no message without a number reads its inbox next.
@@ -159,21 +161,6 @@ impl GroupBacklog {
 }
 
 impl State {
-    /// Counts broadcasts that find no member. True if they need no record, since the group has no former member either.
-    #[inline]
-    fn pass_over_unheard(&mut self, id: usize, first_seq: u64, len: u64) -> bool {
-        self.unheard += len;
-        let lane = &mut self.lanes[id];
-        // The last run of a dropped writer has to free its lane.
-        let needs_no_record = self.members.len() == 0 && !lane.is_dropped;
-        if needs_no_record {
-            lane.spans.free_below(NO_INDEX);
-            lane.spans.assigned += len;
-            self.unrecorded_seq = first_seq + (len - 1);
-        }
-        needs_no_record
-    }
-
     pub(super) fn lowest_head(&self) -> u64 {
         let unread =
             |member: &super::Member| Some(member.cursor.head().0).filter(|&head| head < member.end);

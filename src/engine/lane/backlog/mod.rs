@@ -122,7 +122,7 @@ struct State {
     detached: usize,
     /// How many broadcasts have found no member.
     unheard: u64,
-    /// The number of the last broadcast that has got no record, since no member could read it.
+    /// The number of the last broadcast that has got no record, since its lane was freed before.
     unrecorded_seq: u64,
     /// The lanes that stream, in the order in which they began.
     streams: Vec<usize>,
