@@ -27,12 +27,12 @@ impl Room {
             outbox
         };
 
-        let outboxes = Vec::from_iter((0..peak).map(|_| outbox()));
-        let _outbox = outbox();
-        drop(outboxes);
         let members = Vec::from_iter((0..peak).map(|_| group.subscribe()));
         let (member, stuck) = (group.subscribe(), group.subscribe_skipping());
         drop(members);
+        let outboxes = Vec::from_iter((0..peak).map(|_| outbox()));
+        let _outbox = outbox();
+        drop(outboxes);
         let speakers = Vec::from_iter((0..peak).map(|_| group.broadcaster()));
         let speaker = group.broadcaster();
         drop(speakers);
