@@ -3,7 +3,7 @@
 use super::cursor::Cursor;
 use super::lanes::{GroupLane, LaneEntry, LaneSource};
 use super::members::{Bookmark, Member};
-use super::{GroupBacklog, IsPassDue, State};
+use super::{GroupBacklog, IsPassDue, NO_INDEX, State};
 use crate::engine::lane::inbox::{Queued, Run};
 use crate::engine::lane::ring::AnyLane;
 use crate::engine::lane::state::LaneCounts;
@@ -63,16 +63,31 @@ impl GroupBacklog {
 }
 
 impl Member {
+    /// Whether a lane can have further messages for the member.
+    fn gets_more_of(&self, lane: &LaneEntry) -> bool {
+        self.follows(lane) && (lane.is_live() || lane.is_behind())
+    }
+
+    /// Returns the index of the member's next message in a lane, or one beyond all if that has yet to be handed out.
+    /// None if the member will read nothing more there.
+    #[inline]
+    fn next_in(&self, lane: &LaneEntry) -> Option<u64> {
+        let head = self.cursor.head().0.max(self.cursor.expired_to.get());
+        let next = self.first_unread(lane, head);
+        let next = next.or_else(|| self.gets_more_of(lane).then_some(NO_INDEX));
+        next.filter(|_| !self.cursor.is_removed())
+    }
+
+    /// Returns the position in a lane from which the member reads on, if its [next](Self::next_in) index is this.
+    fn position_in(&self, lane: &LaneEntry, next: u64) -> u64 {
+        lane.spans.position_at(next).max(self.hidden_below(lane))
+    }
+
     /// Returns the counts of a lane for the member. None if it will read nothing more there.
     fn counts_in(&self, lane: &LaneEntry) -> Option<LaneCounts> {
-        let next = self.first_unread(lane, self.cursor.head().0.max(self.cursor.expired_to.get()));
-        let gets_more = self.follows(lane) && (lane.is_live() || lane.is_behind());
-        if self.cursor.is_removed() || next.is_none() && !gets_more {
-            return None;
-        }
-        let next = next.map_or(lane.spans.assigned, |index| lane.spans.position_at(index));
-        let (received, end) = (next.max(self.hidden_below(lane)), lane.spans.position_at(self.end));
-        Some(match gets_more {
+        let received = self.position_in(lane, self.next_in(lane)?);
+        let end = lane.spans.position_at(self.end);
+        Some(match self.gets_more_of(lane) {
             true => LaneCounts { received, ..lane.source.state.counts() },
             false => LaneCounts { received, assigned: end, sent: end },
         })
@@ -145,7 +160,7 @@ impl Cursor {
                     capacity: self.backlog.capacity,
                 })
             };
-            state.lanes.values().filter_map(view).collect()
+            state.lanes.sorted_values().filter_map(view).collect()
         })
     }
 
@@ -187,15 +202,21 @@ impl Cursor {
 }
 
 impl GroupLane {
-    /// Returns the member that is furthest behind, and its position. Among equals, one that applies backpressure.
-    pub(crate) fn slowest(&self) -> Option<(Arc<Cursor>, u64)> {
+    /// Calls `read` with the member that is furthest behind, and its position. Among equals, that is one that applies
+    /// backpressure. None if the lane has no member.
+    pub(crate) fn with_slowest<R>(&self, read: impl FnOnce(&Arc<Cursor>, u64) -> R) -> Option<R> {
         let state = self.backlog.lock();
         let lane = &state.lanes[self.id];
-        let members = state.members.values().filter(|it| it.cursor.has_begun());
-        let positions =
-            members.filter_map(|member| Some((&member.cursor, member.counts_in(lane)?.received)));
-        let slowest = positions
-            .min_by_key(|(cursor, position)| (*position, cursor.skips() && !cursor.head().1));
-        slowest.map(|(cursor, position)| (cursor.clone(), position))
+        let mut slowest = None;
+        for (id, member) in state.members.iter().filter(|(_, it)| it.cursor.has_begun()) {
+            let Some(next) = member.next_in(lane) else { continue };
+            // Indexes have the order of positions. Only the members without a next message need theirs.
+            let position = if next == NO_INDEX { member.position_in(lane, next) } else { 0 };
+            let rank = (next, position, member.cursor.skips() && !member.cursor.head().1, id);
+            if slowest.is_none_or(|(lowest, _)| rank < lowest) {
+                slowest = Some((rank, member));
+            }
+        }
+        slowest.map(|((next, ..), member)| read(&member.cursor, member.position_in(lane, next)))
     }
 }

@@ -481,3 +481,20 @@ fn len_leaves_out_what_a_member_has_lost_among_silent_broadcasters() {
     (2..=9).for_each(|line| writers[1].send(line).unwrap());
     assert_eq!((member.len(), read_all(&mut member)), (5, vec![1, 6, 7, 8, 9]));
 }
+
+#[test]
+fn reports_keep_the_order_of_members_and_lanes_when_one_goes() {
+    let engine = Engine::new();
+    let group = engine.group::<u8>();
+    let [gone, first, _second, _third] = [(); 4].map(|()| group.subscribe());
+    let [silent, mut speakers @ ..] = [(); 4].map(|()| group.broadcaster());
+    for (speaker, lines) in speakers.iter_mut().zip(1..) {
+        speaker.send_batch(0..lines).unwrap();
+    }
+    drop((gone, silent));
+    engine.run_until_idle();
+
+    assert_eq!(speakers[0].slowest().unwrap().member, first.address());
+    let stats = engine.stats();
+    assert!(stats.receivers[0].lanes.iter().map(|lane| lane.sent).eq(1..=3));
+}
