@@ -82,29 +82,29 @@ impl Unhandled {
         self.end_jobs(|notes, waiters| _ = notes.open.remove(seq, waiters));
     }
 
-    /// A worker asks again on this thread, so its last job is handled.
+    /// A worker asks again on this thread, so its last job is handled. True if it had one.
     #[inline]
-    pub(crate) fn finish_last(&self, asker: Worker, thread: Option<u64>) {
+    pub(crate) fn finish_last(&self, asker: Worker, thread: Option<u64>) -> bool {
         self.end_jobs(|Notes { open, workers, ended, .. }, waiters| {
             workers.finish(asker, thread, |seq| {
                 open.remove(seq, waiters);
                 *ended += 1;
             });
-        });
+        })
     }
 
-    /// A handle is dropped, so its unfinished jobs are lost.
-    pub(crate) fn remove_handle(&self, handle: usize) {
-        self.abandon(|workers, lose| workers.remove_handle(handle, lose));
+    /// A handle is dropped, so its unfinished jobs are lost. True if it had a job.
+    pub(crate) fn remove_handle(&self, handle: usize) -> bool {
+        self.abandon(|workers, lose| workers.remove_handle(handle, lose))
     }
 
-    /// A thread ends, so its unfinished jobs are lost.
-    pub(crate) fn remove_thread(&self, thread: u64) {
-        self.abandon(|workers, lose| workers.remove_thread(thread, lose));
+    /// A thread ends, so its unfinished jobs are lost. True if it had a job.
+    pub(crate) fn remove_thread(&self, thread: u64) -> bool {
+        self.abandon(|workers, lose| workers.remove_thread(thread, lose))
     }
 
     /// Ends the jobs that `take` takes from their workers. Each is lost, unless it was handled before.
-    fn abandon(&self, take: impl FnOnce(&mut Workers, &mut dyn FnMut(u64))) {
+    fn abandon(&self, take: impl FnOnce(&mut Workers, &mut dyn FnMut(u64))) -> bool {
         self.end_jobs(|Notes { open, workers, ended, lost, .. }, waiters| {
             take(workers, &mut |seq| {
                 if open.remove(seq, waiters) {
@@ -112,7 +112,7 @@ impl Unhandled {
                 }
                 *ended += 1;
             });
-        });
+        })
     }
 
     /// The receiver is dropped, with the jobs that no worker has taken.
@@ -124,12 +124,18 @@ impl Unhandled {
         });
     }
 
-    /// Changes the notes, and then wakes the waiters of the jobs that have ended.
+    /// Changes the notes, and then wakes the waiters of the jobs that have ended. True if a worker has ended one.
     #[inline(always)]
-    fn end_jobs(&self, change: impl FnOnce(&mut Notes, &mut Waiters)) {
+    fn end_jobs(&self, change: impl FnOnce(&mut Notes, &mut Waiters)) -> bool {
         let mut waiters = Waiters::new();
-        change(&mut self.0.lock(), &mut waiters);
+        let mut notes = self.0.lock();
+        let ended_before = notes.ended;
+        change(&mut notes, &mut waiters);
+        let has_ended = notes.ended > ended_before;
+        drop(notes);
+
         waiters.iter().for_each(|parker| parker.wake());
+        has_ended
     }
 
     /// A message has become no job, because its `clone` has panicked.

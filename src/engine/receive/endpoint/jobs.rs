@@ -69,10 +69,10 @@ impl Jobs {
         self.list().begin(seq.get(), worker, thread);
     }
 
-    /// A worker asks for its next job, on this thread. The caller has to tell a close of that.
+    /// A worker asks for its next job, on this thread. True if that ends a job, which the caller tells a close.
     #[inline]
-    pub(crate) fn finish_last(&self, asker: Worker) {
-        self.list().finish_last(asker, THREAD.try_with(|it| it.id).ok());
+    pub(crate) fn finish_last(&self, asker: Worker) -> bool {
+        self.list().finish_last(asker, THREAD.try_with(|it| it.id).ok())
     }
 
     /// Returns how many of the receiver's messages are handled or lost.
@@ -96,8 +96,11 @@ impl WorkingThread {
 impl Drop for WorkingThread {
     fn drop(&mut self) {
         for jobs in self.queues.get_mut().iter().filter_map(Weak::upgrade) {
-            jobs.list().remove_thread(self.id);
-            jobs.shard.upgrade().inspect(|shard| shard.notify_drain());
+            if jobs.list().remove_thread(self.id)
+                && let Some(shard) = jobs.shard.upgrade()
+            {
+                shard.notify_drain();
+            }
         }
     }
 }

@@ -270,8 +270,9 @@ impl<T: Send + 'static> SharedReceiver<T> {
 
     #[inline(always)]
     fn finish_job(&self) {
-        if let Some((jobs, worker)) = self.as_worker() {
-            jobs.finish_last(worker);
+        if let Some((jobs, worker)) = self.as_worker()
+            && jobs.finish_last(worker)
+        {
             self.queue.address.shard.notify_drain();
         }
     }
@@ -334,8 +335,9 @@ impl<T: Send + 'static> Drop for SharedReceiver<T> {
         if let Some(call) = &mut self.stream {
             call.abandon(&self.queue);
         }
-        if let Some((jobs, worker)) = self.as_worker() {
-            jobs.list().remove_handle(worker.handle);
+        if let Some((jobs, worker)) = self.as_worker()
+            && jobs.list().remove_handle(worker.handle)
+        {
             self.queue.address.shard.notify_drain();
         }
     }

@@ -170,3 +170,22 @@ fn a_collection_leaves_out_only_a_worker_that_has_ended_cleanly() {
         assert!(matches!(outcome(&alone, 2), Err(Ended { .. })));
     }
 }
+
+#[test]
+fn only_the_end_of_a_job_wakes_a_close_that_waits_for_it() {
+    let engine = Engine::new();
+    let (_progress, [busy, idle]) = queue(&engine, 1);
+    busy.recv().unwrap();
+    idle.try_recv().unwrap_err();
+    let mut closing = pin!(engine.close_async(Duration::from_secs(600)));
+    let (waker, wakes) = counter();
+    poll_until_asleep(&mut closing, &waker);
+
+    let before = wakes.count();
+    idle.try_recv().unwrap_err();
+    drop(idle);
+    assert_eq!(wakes.count(), before);
+    busy.try_recv().unwrap_err();
+    assert!(wakes.count() > before);
+    assert!(block_on(closing).is_clean());
+}
