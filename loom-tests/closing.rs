@@ -64,7 +64,7 @@ fn a_value_sent_to_a_leaving_receiver_is_dropped_once() {
 }
 
 /// A full lane of one slot: the sender's wait ends when the receiver goes, and its value comes back. It does not write
-/// to the slot, in which the receiver drops the unread message.
+/// to the slot before the receiver has dropped the unread message there.
 fn a_full_sender_is_freed_by_a_leaving_receiver() {
     let engine = engine(1, 1);
     let (mut tx, rx) = engine.channel();

@@ -16,7 +16,9 @@
 //! The sender does not wait for the end of the drain. The drain runs no user code, so a close can wait for its count.
 //!
 //! **The drain moves no message.** It only moves the head, and the receiver drops the messages later, in their
-//! slots ([`Unread`](super::Unread)). So that head carries the mark [`SLOTS_KEPT`], and frees no slot for the sender.
+//! slots ([`Unread`](super::Unread)). Until then that head carries the mark [`SLOTS_KEPT`], and frees no slot.
+
+use std::ops::Range;
 
 use super::flags::{CLOSED, DRAIN_AGAIN, DRAINED, RECEIVER_GONE, REVOKED, TAKEN_BACK};
 use super::state::{LaneState, SLOTS_KEPT};
@@ -134,10 +136,12 @@ impl LaneState {
         if keeps_last && self.seq_of_last(tail).is_none() { tail - 1 } else { end }
     }
 
-    /// Ends the drain, which has taken the messages before `head`. False if more have come, which it must take, too.
-    pub(super) fn finish_drain(&self, head: u64) -> bool {
-        // Relaxed: it frees no slot. The CAS below releases it.
-        self.receiver.head.store(head | SLOTS_KEPT, Relaxed);
+    /// Ends the drain, which has taken these messages. False if more have come, which it must take, too.
+    pub(super) fn finish_drain(&self, taken: &Range<u64>) -> bool {
+        if !taken.is_empty() {
+            // Relaxed: it frees no slot. The CAS below releases it.
+            self.receiver.head.store(taken.end | SLOTS_KEPT, Relaxed);
+        }
         // Relaxed: the CAS decides.
         let mut seen = self.sender.flags.load(Relaxed);
         loop {
@@ -158,5 +162,11 @@ impl LaneState {
             }
         }
         true
+    }
+
+    /// Frees the slots of the drain, whose messages are gone. The sender may have moved the head meanwhile.
+    pub(super) fn free_kept_slots(&self) {
+        // Release: pairs with `head`: a sender that sees the free slots may write to them before it reads the flags.
+        self.receiver.head.fetch_and(!SLOTS_KEPT, ord!("lane.drain.head", Release));
     }
 }

@@ -57,11 +57,9 @@ impl<T: Send + 'static> Receiver<T> {
             let decided = lane.state().decide_below(if are_discarded { 0 } else { u64::MAX });
             let recalled = decided.start.saturating_sub(lane.state().head());
             let passed_over = forgotten.map_or(0, |(_, count)| count).max(recalled);
-            let messages = Unread::drain(Lane::of(lane));
+            let Some(messages) = Unread::drain(Lane::of(lane)) else { return 0 };
             let len = messages.len();
-            if len > 0 {
-                drained.push((messages, passed_over.min(len) as usize));
-            }
+            drained.push((messages, passed_over.min(len) as usize));
             len.saturating_sub(passed_over)
         };
         let Self { shard, endpoint, events, has_left, .. } = self;

@@ -379,3 +379,11 @@ fn a_sender_overwrites_no_message_that_a_leaving_receiver_has_yet_to_drop() {
         assert_eq!(tx.lock().len(), 0);
     }
 }
+
+#[test]
+fn a_dropped_receiver_leaves_its_full_lane_free_so_that_a_whole_batch_comes_back() {
+    let (mut tx, rx) = Engine::builder().capacity(4).build().unwrap().channel();
+    tx.send_batch(0..4).unwrap();
+    drop(rx);
+    assert_eq!(tx.send_batch(10..13).unwrap_err().returned, [10, 11, 12]);
+}

@@ -13,17 +13,17 @@ pub(crate) struct Unread<T> {
 }
 
 impl<T> Unread<T> {
-    /// Takes the messages that a lane still holds.
+    /// Takes the messages that a lane still holds. None if there are none.
     ///
     /// The caller calls this once for a lane, after `set_receiver_gone` and a heavy barrier. The lane's consumer, if
     /// there ever was one, is gone or will not be used again. The caller has to wake the sender afterwards.
-    pub(crate) fn drain(lane: Arc<Lane<T>>) -> Self {
-        let start = lane.state.head();
-        let mut end = start;
+    pub(crate) fn drain(lane: Arc<Lane<T>>) -> Option<Self> {
+        let head = lane.state.head();
+        let mut positions = head..head;
         loop {
-            end = end.max(lane.state.drain_end());
-            if lane.state.finish_drain(end) {
-                return Self { lane, positions: start..end };
+            positions.end = positions.end.max(lane.state.drain_end());
+            if lane.state.finish_drain(&positions) {
+                return (!positions.is_empty()).then(|| Self { lane, positions });
             }
         }
     }
@@ -48,10 +48,11 @@ impl<T> Iterator for Unread<T> {
 
 impl<T> Drop for Unread<T> {
     fn drop(&mut self) {
+        let mut panic = None;
         if needs_drop::<T>() {
-            let mut panic = None;
             self.for_each(|value| drop_catching(value, &mut panic));
-            resume_panic(panic);
         }
+        self.lane.state.free_kept_slots();
+        resume_panic(panic);
     }
 }

@@ -225,7 +225,7 @@ impl LaneState {
         self.head_word() & !SLOTS_KEPT
     }
 
-    /// Returns the position before which the slots are free. None if the receiver has left, and frees no further slot.
+    /// Returns the position before which the slots are free. None while a leaving receiver [keeps](SLOTS_KEPT) them.
     #[inline]
     pub(super) fn free_below(&self) -> Option<u64> {
         Some(self.head_word()).filter(|word| word & SLOTS_KEPT == 0)
