@@ -40,6 +40,10 @@ Examples:
   cargo perf against 1cfb0be3 --new f014628c         one release beside another
   cargo perf against HEAD~3 --rows stream,keyed-16 --minutes 1
 
+A number in a row's name counts threads or tasks. A `busy` row runs beside two threads that compute. `p50` and `p90` \
+are delays, `memory` rows are bytes, and all others are the time for one message or call. Each row is a short function \
+in perf/against/src/scenarios.
+
 `cargo perf-against` is the same command, and does not build the peers of `cargo perf` first. It needs Linux, two \
 cores that do nothing else, and the history of the clone. perf/against/src/prices.rs lists the accepted losses.
 
@@ -60,8 +64,8 @@ struct Cli {
     #[arg(long, value_name = "ROW,...", value_delimiter = ',')]
     #[arg(value_parser = PossibleValuesParser::new(ROWS.iter().map(|row| row.0)))]
     rows: Vec<String>,
-    /// The most time for the runs [default: 5 for each source]. Even with 0, each row gets the 11 rounds that a
-    /// verdict needs.
+    /// The most time for the runs [default: 5 for each commit, and 5 for the checkout]. Even with 0, each row gets the
+    /// 11 rounds that a verdict needs.
     #[arg(long)]
     minutes: Option<u32>,
 }

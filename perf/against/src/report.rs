@@ -16,12 +16,16 @@ pub(crate) fn text(rows: &[Row], sources: &[&str]) -> String {
 
     let legend = format!(
         "A ratio is the new cost over the old one, with its interval of {:.1} %. Less is better.\n\
-         A row with `?` may or may not lie above {RATIO_MAX}, or above its accepted price.\n",
+         A row with `?` may or may not lie above {RATIO_MAX}, or above its accepted price. `--rows` gives it \
+         more time.\n",
         CONFIDENCE * 100.0,
     );
     let notes = String::from_iter(rows.iter().flat_map(|row| notes(row, sources)));
     let failed = rows.iter().filter(|row| !row.has_passed()).count();
-    let total = format!("{failed} of {} rows have failed.", rows.len());
+    let is_undecided = |row: &&Row| row.has(Verdict::Unsure) || row.has(Verdict::Suspect);
+    let undecided = rows.iter().filter(|row| row.has_passed()).filter(is_undecided).count();
+    let total =
+        format!("{failed} of {} rows have failed, and {undecided} are undecided.", rows.len());
     format!("{}\n\n{legend}\n{notes}{total}\n", markdown(header, lines))
 }
 
@@ -94,7 +98,7 @@ mod tests {
         let notes = "LOST: dear costs 3.00 times as much as with a.\n\
                      accepted: dear costs 2.00 times as much as with b. It pays.\n\
                      FAILED: hangs with b: hung\n\
-                     2 of 3 rows have failed.\n";
+                     2 of 3 rows have failed, and 0 are undecided.\n";
         assert!(text.contains(cells) && text.ends_with(notes), "{text}");
     }
 }

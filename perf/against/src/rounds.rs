@@ -25,17 +25,14 @@ pub(crate) fn run(
     let began = Instant::now();
     let wanted = |row: &Row| rounds_wanted(row, began.elapsed() < time);
     let mut next_progress = Duration::ZERO;
-    for sweep in 1.. {
+    loop {
         let open = rows.iter().filter(|row| wanted(row) > 0).count();
         if open == 0 {
             return;
         }
         if began.elapsed() >= next_progress {
-            let (spent, all) = (began.elapsed().as_secs(), time.as_secs());
-            eprintln!(
-                "{spent} s, planned {all} s: sweep {sweep}, {open} of {} rows are open",
-                rows.len()
-            );
+            let spent = began.elapsed().as_secs();
+            eprintln!("after {spent} s: {open} of {} rows need further rounds", rows.len());
             next_progress = began.elapsed() + PROGRESS_EVERY;
         }
         for row in rows.iter_mut() {

@@ -33,8 +33,7 @@ type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + 
 /// A name, and a scenario that returns its cost.
 pub type Row = (&'static str, fn() -> f64);
 
-/// A number in a name counts threads or tasks. `busy` rows run beside two threads that compute. `p50` and `p90` are
-/// delays, `memory` rows are bytes, and all others are the time for one message or call.
+/// All rows. `cargo perf against --help` explains their names.
 pub const ROWS: &[Row] = &[
     ("stream", || streams::one_to_one(Engine::new())),
     ("stream-busy", || busy(|| streams::one_to_one(Engine::new()))),

@@ -54,7 +54,9 @@ impl Sum for Count {
 pub(crate) fn repeat_until(deadline: Instant, mut step: impl FnMut(u64)) -> Count {
     let mut calls = 0;
     while calls == 0 || Instant::now() < deadline {
-        (calls..calls + 64).for_each(&mut step);
+        for number in calls..calls + 64 {
+            step(number);
+        }
         calls += 64;
     }
     Count::of(0..calls)
