@@ -105,7 +105,6 @@ fn wait_for_test() {
 
 /// Installs the handler of the traps. Other tests wait here until the result is dropped, since only one thread can be
 /// stepped at a time.
-#[must_use]
 pub(crate) fn install() -> MutexGuard<'static, ()> {
     static IN_USE: Mutex<()> = Mutex::new(());
     // SAFETY: the handler uses only atomics, and sockets that exist before the first trap.
