@@ -7,6 +7,8 @@
 
 #![cfg(not(loom))]
 
+#[path = "../support/properties.rs"]
+mod properties;
 mod support;
 
 /// How threads and tasks park, spin and wake.

@@ -21,7 +21,8 @@ mod world;
 use proptest::prelude::ProptestConfig;
 use proptest::test_runner::{TestCaseError, TestError, TestRunner};
 
-use crate::support::{parcel, repeats, seeded};
+use crate::properties::seeded;
+use crate::support::{parcel, repeats};
 use op::{Op, Setup};
 use world::replay;
 

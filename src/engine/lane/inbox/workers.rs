@@ -107,7 +107,7 @@ mod tests {
     fn busy_handle() -> (Workers, Worker) {
         let mut workers = Workers::default();
         let worker = Worker { handle: workers.add_handle(), address: 100 };
-        assert_eq!(finished(&mut workers, worker, 9), []);
+        assert!(finished(&mut workers, worker, 9).is_empty());
         for (seq, thread) in [(1, Some(9)), (2, Some(7)), (4, None), (3, None)] {
             workers.begin(seq, worker.handle, thread);
         }

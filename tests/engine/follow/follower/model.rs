@@ -311,7 +311,7 @@ pub(crate) fn replay(roomy: bool, start: u64, ops: &[Op]) {
 }
 
 proptest! {
-    #![proptest_config(crate::support::seeded(600))]
+    #![proptest_config(crate::properties::seeded(600))]
 
     /// Goal: the rules of forwarding, exactly. Method: see above.
     #[test]

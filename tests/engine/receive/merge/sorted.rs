@@ -4,7 +4,7 @@ use mainspring::{Drive, Engine, Event, Merge, Sender, Seq};
 use proptest::prelude::*;
 
 proptest! {
-    #![proptest_config(crate::support::seeded(200))]
+    #![proptest_config(crate::properties::seeded(200))]
 
     /// Goal: a merge equals the sort by number. Method: any script of sends, passes, takes and ends over some
     /// receivers, some of which are merged late.
