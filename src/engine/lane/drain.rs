@@ -90,8 +90,14 @@ impl LaneState {
         (flags & DRAINED != 0).then(|| self.head())
     }
 
-    /// Notes that the sender has moved the messages before `tail` out. The receiver does not use the head any more, or
-    /// never did, in the lane of a broadcaster.
+    /// Notes that the sender takes back the messages between the end of the drain and `tail`.
+    pub(super) fn set_taken_back(&self, tail: u64) {
+        // Relaxed: the last owner of the slots reads it, after both ends are gone. By swap: loom does not order a plain
+        // store with the change in `free_kept_slots`.
+        self.receiver.head.swap(tail, Relaxed);
+    }
+
+    /// Notes that a broadcaster has moved the messages before `tail` out. No receiver uses the head of its lane.
     pub(super) fn set_head_as_sender(&self, tail: u64) {
         // Relaxed: the last owner of the slots reads it, after both ends are gone.
         self.receiver.head.store(tail, Relaxed);
