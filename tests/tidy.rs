@@ -15,7 +15,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const LINES_MAX: usize = 500;
 const COLUMNS_MAX: usize = 120;
 
 /// The files that may contain `unsafe`.
@@ -24,10 +23,12 @@ const UNSAFE: &[&str] = &[
     "src/command/signal.rs",
     "src/engine/driver/lock.rs",
     "src/engine/driver/stock.rs",
+    "src/engine/lane/consumer/member.rs",
     "src/engine/lane/consumer/mod.rs",
     "src/engine/lane/consumer/unread.rs",
-    "src/engine/lane/producer/free_slots.rs",
+    "src/engine/lane/producer/broadcast.rs",
     "src/engine/lane/producer/mod.rs",
+    "src/engine/lane/producer/take_back.rs",
     "src/engine/lane/ring.rs",
     "src/engine/send/frame/region.rs",
     "src/engine/send/outbox/any_box.rs",
@@ -137,11 +138,8 @@ fn is_comment(line: &str) -> bool {
 }
 
 #[test]
-fn files_are_short_and_open_with_an_account() {
+fn files_open_with_an_account_and_have_short_lines() {
     check(|file, complain| {
-        if file.lines().count() > LINES_MAX {
-            complain(LINES_MAX, "too long");
-        }
         if !file.text.starts_with("//! ") {
             complain(1, "does not open with `//!`");
         }

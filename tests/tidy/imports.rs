@@ -15,6 +15,7 @@ const ROOMS: &[&str] = &[
     "error",
     "board",
     "dispatcher",
+    "branches",
     "driver",
     "stats",
     "receive",
@@ -23,7 +24,6 @@ const ROOMS: &[&str] = &[
     "slot",
     "handle",
     "follow",
-    "parts",
 ];
 
 /// A module's path below `crate`; the crate's root is empty.

@@ -25,7 +25,7 @@ use crate::sync::{Arc, Ordering::Relaxed};
 /// How many callbacks run in a row. Then a pass runs in between.
 const CALLBACKS_MAX: usize = 64;
 
-/// See the module's documentation.
+/// The callbacks of an engine whose marks are being numbered, or have their numbers.
 pub(crate) struct CallbackQueue {
     announced: Stack<(Callback, Option<Arc<Mark>>)>,
     /// Whether a callback may be ready to run.

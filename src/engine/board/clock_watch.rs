@@ -35,7 +35,9 @@ const REQUEST_DOUBLINGS_MAX: u64 = 7;
 /// The timer wakes at most 2 to this power of waiters at once.
 const WAKE_UP_DOUBLINGS_MAX: u64 = 20;
 
-/// See the module's documentation. The counts are hints.
+/// Which waiters for the clock there are, and whether one of them sweeps for the others.
+///
+/// The counts are hints.
 #[derive(Default)]
 pub(crate) struct ClockWatch {
     state: AtomicU8,

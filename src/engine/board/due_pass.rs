@@ -15,7 +15,7 @@ const AT_REST: u8 = 0;
 const DUE: u8 = 1;
 const UNDER_WAY: u8 = 2;
 
-/// See the module's documentation.
+/// Whether a pass of one shard is at rest, due, or under way.
 #[derive(Debug, Default)]
 pub struct DuePass(AtomicU8);
 

@@ -22,7 +22,7 @@ use crate::sync::atomic::AtomicU64;
 /// In `claiming_above`: no pass has numbers that it has not handed out.
 const NONE: u64 = u64::MAX;
 
-/// See the module's documentation.
+/// The number up to which everything for a shard's receivers is handed out, while a claim is under way.
 #[derive(Debug)]
 pub struct Floor {
     /// Written by the holder of the shard.

@@ -12,7 +12,7 @@
 use crate::engine::lane::{Inbox, LaneState, NewLane};
 use crate::sync::Arc;
 
-/// See the module's documentation.
+/// What a sender with a bell leaves for the next pass.
 pub(crate) enum Post {
     /// A sender joins. Several threads can post that for one lane.
     Join { lane: Arc<LaneState>, inbox: Arc<Inbox>, new: NewLane },

@@ -47,7 +47,7 @@ pub(crate) trait VersionStore: Send + Sync {
     fn prune_released(self: Arc<Self>, panic: &mut Option<Box<dyn Any + Send>>);
 }
 
-/// See the module's documentation.
+/// The sequence numbers at which the cuts of an engine read.
 #[expect(missing_debug_implementations, reason = "for the engine and its models")]
 pub struct ReadPoints {
     /// How many cells are in use, or about to be.

@@ -43,7 +43,7 @@ use crate::sync::{Arc, CLOCK_SEATS, Ordering::Relaxed, SPARE_RESERVATIONS};
 /// In `above`: the first epoch. Lower values are numbers.
 const FIRST_EPOCH: u64 = 3 << 62;
 
-/// See the module's documentation.
+/// The reservations that wait for the holder of one shard, and the limit that they set for its receivers' clock.
 pub(crate) struct Reservations {
     above: AtomicU64,
     list: Stack<ListedReservation>,

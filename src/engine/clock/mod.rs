@@ -49,7 +49,9 @@ const CLOSED: u64 = 15;
 
 const _: () = assert!(CLOCK_SEATS as u64 <= NO_SEAT);
 
-/// See the module's documentation. The first seats share the cache line of the word.
+/// The counter of an engine: the last sequence number that any thread has claimed.
+///
+/// The first seats share the cache line of the word.
 #[derive(Debug)]
 #[repr(C, align(128))]
 pub struct ClockCell {

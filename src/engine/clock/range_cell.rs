@@ -19,7 +19,7 @@ use super::{CLOSED, COUNT, ClockCell, Seq, tag};
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Ordering::Relaxed, READS_BEFORE_LOCKING};
 
-/// See the module's documentation.
+/// The numbers of one reservation, on which its claimer and the holder of the shard agree.
 #[derive(Debug, Default)]
 pub struct RangeCell {
     last: SeqCell,

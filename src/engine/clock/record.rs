@@ -19,7 +19,7 @@
 use crate::sync::atomic::{AtomicU32, AtomicU64};
 use crate::sync::{Ordering::Relaxed, RECORD_BUFFERS};
 
-/// See the module's documentation.
+/// A sequence number and its time, which readers get as a pair without a lock.
 #[derive(Debug)]
 pub struct ClockRecord {
     version: AtomicU64,

@@ -67,7 +67,7 @@ pub enum SeqState {
     Withdrawn(Withdrawal),
 }
 
-/// See the module's documentation.
+/// One word that says whether an event is pending, has its sequence number, or was withdrawn.
 #[derive(Debug, Default)]
 pub struct SeqCell(AtomicU64);
 

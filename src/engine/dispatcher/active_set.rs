@@ -195,7 +195,7 @@ impl ActiveSet {
         if is_due {
             for source in self.list.iter().map(|&id| &sources[id]) {
                 if source.phase == Phase::Candidate {
-                    source.state().set_needs_pass();
+                    source.state.set_needs_pass();
                 }
             }
             // Pairs with the light barrier of each writer: this poll finds what it has published, or it has seen the
@@ -216,7 +216,7 @@ impl ActiveSet {
     pub(super) fn set_flags(&self, sources: &DenseSlab<SourceState>) -> bool {
         let mut needs_barrier = false;
         for &id in &self.list {
-            needs_barrier |= sources[id].state().set_needs_pass();
+            needs_barrier |= sources[id].state.set_needs_pass();
         }
         if needs_barrier {
             // Pairs with the light barrier of each writer, as in `pass_due_barrier`.

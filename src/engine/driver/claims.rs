@@ -9,7 +9,7 @@ use super::Shard;
 use super::shards::Locked;
 use crate::engine::board::{Board, BoardGuard, Global};
 use crate::engine::clock::Seq;
-use crate::engine::dispatcher::{OwnRun, assign_own_run};
+use crate::engine::dispatcher::{Dispatcher, OwnRun, assign_own_run};
 use crate::engine::lane::{InboxReader, LaneState};
 
 /// A writer that runs steps sweeps after so many, as it would after so many passes.
@@ -52,7 +52,7 @@ impl Shard {
         &self,
         lane: &LaneState,
         inbox: &InboxReader,
-        board: &Board,
+        board: &Board<Dispatcher>,
         global: &Global,
     ) -> SeqClaim {
         let (shard, board) = match board.lock.is_retired() {

@@ -5,7 +5,8 @@
 use std::any::Any;
 
 use super::Shard;
-use crate::engine::board::{Change, Post};
+use crate::engine::board::Post;
+use crate::engine::dispatcher::Change;
 use crate::engine::lane::{AnyLane, Inbox, LaneState, NewLane};
 use crate::engine::wait::Node;
 use crate::sync::{self, Arc, Backoff};

@@ -13,7 +13,7 @@ use crate::sync::{Arc, UnsafeCell};
 
 /// A dispatcher that only the holder of its board's lock can reach.
 pub(super) struct DispatcherCell {
-    board: Arc<Board>,
+    board: Arc<Board<Dispatcher>>,
     dispatcher: UnsafeCell<Dispatcher>,
 }
 
@@ -22,7 +22,7 @@ pub(super) struct DispatcherCell {
 unsafe impl Sync for DispatcherCell where Dispatcher: Send {}
 
 impl DispatcherCell {
-    pub(super) fn new(board: Arc<Board>, dispatcher: Dispatcher) -> Self {
+    pub(super) fn new(board: Arc<Board<Dispatcher>>, dispatcher: Dispatcher) -> Self {
         Self { board, dispatcher: UnsafeCell::new(dispatcher) }
     }
 

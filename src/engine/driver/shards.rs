@@ -24,8 +24,9 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use super::lock::DispatcherGuard;
-use super::{EngineState, Shard};
-use crate::engine::board::{Alive, BoardGuard, TopologyGuard};
+use super::{Alive, EngineState, Shard};
+use crate::engine::board::{BoardGuard, TopologyGuard};
+use crate::engine::dispatcher::Dispatcher;
 use crate::sync::{self, WAKE_BATCH};
 
 /// A shard, and its lock.
@@ -160,7 +161,7 @@ impl Shard {
     }
 
     /// Locks the shard's list of changes.
-    pub(crate) fn lock_topology(&self) -> TopologyGuard<'_> {
+    pub(crate) fn lock_topology(&self) -> TopologyGuard<'_, Dispatcher> {
         let mut shard = self;
         loop {
             let topology = shard.board.topology.lock();

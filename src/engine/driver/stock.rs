@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 
 use super::EngineState;
 use crate::engine::board::Board;
+use crate::engine::dispatcher::Dispatcher;
 use crate::engine::lane::{Inbox, LaneState};
 use crate::sync::{Arc, Mechanism};
 
@@ -23,7 +24,7 @@ const BATCH_LEN: usize = 256;
 /// An engine's stock of each kind of part.
 #[derive(Default)]
 pub(super) struct Stocks {
-    boards: Stock<Board>,
+    boards: Stock<Board<Dispatcher>>,
     inboxes: Stock<Inbox>,
     lanes: Stock<LaneState>,
 }
@@ -32,7 +33,10 @@ pub(super) struct Stocks {
 type Stock<T> = Mutex<Vec<Arc<MaybeUninit<T>>>>;
 
 impl EngineState {
-    pub(super) fn place_board(self: &Arc<Self>, board: Board) -> Arc<Board> {
+    pub(super) fn place_board(
+        self: &Arc<Self>,
+        board: Board<Dispatcher>,
+    ) -> Arc<Board<Dispatcher>> {
         self.place(&self.stocks.boards, board)
     }
 

@@ -30,7 +30,7 @@ use crate::engine::error::{AnswerError, WaitError};
 use crate::engine::wait::{Parker, WakerCell};
 use crate::sync::{Arc, Mutex, wake_task};
 
-/// See the module's documentation.
+/// The cell through which a `Reply` passes one value to its `Answer`.
 pub(super) struct OneShot<R> {
     pub(super) shard: Arc<Shard>,
     inner: Mutex<Inner<R>>,

@@ -34,9 +34,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::report::{Closing, Left};
-use crate::engine::board::Alive;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{CloseAttempt, Shard, TaskWait};
+use crate::engine::driver::{Alive, CloseAttempt, Shard, TaskWait};
 use crate::engine::lane::LaneState;
 use crate::engine::receive::{Endpoint, Remainder};
 use crate::engine::trace;

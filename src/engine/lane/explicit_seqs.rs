@@ -27,7 +27,7 @@ use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 /// How far the sequence numbers of a masked run can lie apart.
 const MASK_BITS: u64 = u64::BITS as u64;
 
-/// See the module's documentation.
+/// A ring beside the lane of a forwarder, with the sequence number of each message.
 pub(crate) struct ExplicitSeqs {
     state: Arc<LaneState>,
     capacity: usize,
@@ -142,7 +142,7 @@ impl ExplicitSeqs {
     }
 }
 
-/// The sequence numbers that were forwarded to one receiver and are not committed yet. See the module's documentation.
+/// The sequence numbers that were forwarded to one receiver and are not committed yet.
 #[derive(Default)]
 pub(crate) struct ForwardedSeqs {
     rings: Mutex<Vec<ForwardedRing>>,

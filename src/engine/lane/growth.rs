@@ -47,7 +47,7 @@ impl Piece {
     }
 }
 
-/// See the module's documentation.
+/// The rings that one lane has begun within its slots, each longer than the last.
 pub(super) struct Rings {
     /// The position at which each small ring has grown, or 0.
     grown_at: [Count; SMALL_RINGS_MAX as usize],

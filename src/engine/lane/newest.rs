@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// See the module's documentation. `Owner` names the lane or the membership of a run.
+/// The runs that hold the newest messages.
+///
+/// `Owner` names the lane or the membership of a run.
 pub(super) struct Newest<Owner> {
     /// The indexes of each run, by its age: a lower one is older.
     runs: BTreeMap<u64, (Range<u64>, Owner)>,

@@ -14,9 +14,8 @@ use smallvec::SmallVec;
 
 use super::progress::Dependencies;
 use super::{Endpoint, Receiver};
-use crate::engine::board::AnyReceiver;
-use crate::engine::board::Change;
-use crate::engine::driver::Shard;
+use crate::engine::dispatcher::Change;
+use crate::engine::driver::{AnyReceiver, Shard};
 use crate::engine::lane::Released;
 use crate::engine::lane::{AnyLane, Lane, Unread};
 use crate::engine::trace::{self, Participant};

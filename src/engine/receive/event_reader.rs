@@ -14,7 +14,9 @@ use crate::engine::driver::{Pace, Policy, Shard};
 use crate::engine::lane::{MessageRef, Notice};
 use crate::sync::{Arc, drop_catching};
 
-/// See the module's documentation. What each message needs is next to the first fields of `runs`.
+/// Turns the runs of a receiver into its events, in the order of their numbers.
+///
+/// What each message needs is next to the first fields of `runs`.
 #[repr(C)]
 pub(super) struct EventReader<T> {
     /// The receiver has returned the end, or the last clock before it. So it returns no further clock.

@@ -1,8 +1,9 @@
 //! The short cut of the plain calls: `recv`, `try_recv` and `recv_async` of a receiver without dependencies.
 //!
-//! It stands in front of the [look](super::reader::Look), and knows the most frequent cases. A single message of a
-//! sender needs no run: the receiver claims its number, and takes it. A single broadcast is the next entry of the
-//! inbox. And a few loads can tell that there is nothing.
+//! A call first takes the next message of its current run, if there is one. Otherwise a [`Glance`] says where the next
+//! message is. A single message of a sender needs no run: the receiver claims its number, and takes it
+//! (`reader/own_runs.rs`). A single broadcast is the next entry of the inbox. And a few loads can tell that there is
+//! nothing. Each other case goes to the [look](super::reader::Look), and from there to the wait.
 //!
 //! Three cache lines move to the receiver: first the tail, then the message and the clock's line at the same time.
 

@@ -5,7 +5,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use super::lane_protocol::{detect_close, poll_free_slots};
-use super::writer::{SeqDecided, Writer};
+use super::stamping::SeqDecided;
+use super::writer::Writer;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Condition, TaskWait};
 use crate::engine::error::SendError;

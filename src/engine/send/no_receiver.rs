@@ -118,7 +118,7 @@ pub(super) trait WatchedQueue: Sync {
     fn remove_watcher(&self, id: u64);
 }
 
-/// See the module's documentation.
+/// The condition that a lane is closed, or leads to a group without members.
 pub(super) struct NoReceiver<'a> {
     shard: &'a Arc<Shard>,
     lane: &'a LaneState,

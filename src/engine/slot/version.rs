@@ -37,7 +37,7 @@ impl SeqOrMark {
     }
 }
 
-/// See the module's documentation.
+/// One published value of a slot.
 pub(crate) struct Version<T> {
     /// How many owners there are.
     pub(super) owners: AtomicUsize,

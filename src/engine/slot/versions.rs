@@ -61,7 +61,7 @@ use crate::engine::clock::{ClockCell, Seq};
 use crate::sync::atomic::AtomicPtr;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 
-/// See the module's documentation.
+/// The versions that one slot keeps for its readers and its cuts.
 pub(crate) struct VersionList<T, W> {
     pub(super) head: AtomicPtr<Version<T>>,
     pub(super) readers: Readers,

@@ -6,9 +6,8 @@
 use std::collections::HashMap;
 
 use super::{OutboxStats, Stats};
-use crate::engine::board::{HeldUp, LaneStats, ReceiverStats};
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shard;
+use crate::engine::driver::{HeldUp, LaneStats, ReceiverStats, Shard};
 use crate::engine::lane::{LaneCounts, TargetLog};
 
 impl Stats {

@@ -17,7 +17,7 @@ use std::fmt::{self, Write};
 use std::time::Duration;
 
 use super::{OutboxStats, Stats};
-use crate::engine::board::{HeldUp, ReceiverStats};
+use crate::engine::driver::{HeldUp, ReceiverStats};
 
 /// The last line of a text.
 pub(crate) const END: &str = "# EOF\n";

@@ -41,7 +41,7 @@ const IN_USE: u8 = 0;
 const POISONED: u8 = 1;
 const RETIRED: u8 = 2;
 
-/// See the module's documentation.
+/// A lock around a `C`, whose holder learns at the release whether another thread has asked for its work.
 #[expect(missing_debug_implementations, reason = "for the engine and its models")]
 #[derive(Default)]
 #[repr(C)]

@@ -40,7 +40,7 @@ use crate::sync::{Ordering::Relaxed, READY_WIDTH as WIDTH};
 /// How many lanes have a bit. Lanes with a higher index never become idle.
 const LANES_MAX: usize = WIDTH * WIDTH * WIDTH;
 
-/// See the module's documentation.
+/// A set of indices, to which any thread adds without a lock, and which one thread drains.
 #[expect(missing_debug_implementations, reason = "for the engine and its models")]
 #[derive(Default)]
 pub struct ReadySet {

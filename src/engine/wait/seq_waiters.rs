@@ -46,7 +46,7 @@ pub(crate) const ALL_REACHED: u64 = NEVER - 1;
 /// `order` keeps up to this many places of waiters that have left, and one for each waiter that is there.
 const STALE_PLACES: usize = 16;
 
-/// See the module's documentation.
+/// The threads and tasks that wait for one counter, each until it has reached a number.
 pub(crate) struct SeqWaiters {
     least: AtomicU64,
     /// One more than the highest number for which the holder of the lock has to wake waiters; 0 if there is none.

@@ -16,7 +16,7 @@ use std::ptr::{self, NonNull};
 use crate::sync::atomic::AtomicPtr;
 use crate::sync::{Ordering::Relaxed, UnsafeCell};
 
-/// See the module's documentation.
+/// A linked list to which threads add nodes without a lock.
 pub(crate) struct Stack<T> {
     top: AtomicPtr<Node<T>>,
     nodes: PhantomData<Box<Node<T>>>,

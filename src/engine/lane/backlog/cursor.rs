@@ -35,7 +35,9 @@ const REMOVED: u8 = 2;
 const UNKNOWN: u64 = u32::MAX as u64;
 const FINISHED: u64 = UNKNOWN - 1;
 
-/// See the module's documentation. The first cache line has all that the member needs to read a message.
+/// The head of one member in its group, and whether the member is reading there.
+///
+/// The first cache line has all that the member needs to read a message.
 #[repr(C, align(64))]
 pub(crate) struct Cursor {
     head: AtomicU64,

@@ -45,7 +45,7 @@ mod streams;
 pub(crate) use cursor::Cursor;
 pub(super) use freeing::{Demand, Holder};
 pub(crate) use hand_out::HandedOut;
-pub(crate) use lanes::{GroupLane, LaneSource};
+pub(crate) use lanes::{GroupLane, LaneSource, Readers};
 pub(crate) use released::Released;
 pub(crate) use reports::LaneView;
 
@@ -81,7 +81,9 @@ pub(crate) trait Inboxes {
     fn close_if_abandoned(&mut self, inbox: &Inbox);
 }
 
-/// See the module's documentation. The fields outside the lock are seldom written.
+/// What the lanes, the members and the dispatcher of one group share.
+///
+/// The fields outside the lock are seldom written.
 pub(crate) struct GroupBacklog {
     /// Stands for all lanes: it counts their stalls, and has the waits that members have to know of.
     pub(crate) common: Arc<LaneState>,

@@ -25,7 +25,7 @@ pub(super) struct Record {
     pub(super) lane: usize,
 }
 
-/// See the module's documentation.
+/// A ring with a record of each run that a member may still read.
 #[derive(Default)]
 pub(super) struct Records {
     queue: VecDeque<Record>,

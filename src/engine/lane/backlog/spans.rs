@@ -12,7 +12,7 @@ struct Span {
     position: u64,
 }
 
-/// See the module's documentation.
+/// Maps the positions of one lane's messages to their indexes in the group.
 #[derive(Default)]
 pub(super) struct Spans {
     queue: VecDeque<Span>,

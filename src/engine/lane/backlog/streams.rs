@@ -18,7 +18,7 @@ use super::lanes::{GroupLane, LaneEntry, LaneSource};
 use super::members::Attached;
 use super::{GroupBacklog, State};
 use crate::engine::lane::state::stall::FENCED_MESSAGES;
-use crate::sync::Ordering::Relaxed;
+use crate::sync::{Mechanism, Ordering::Relaxed};
 
 /// So many attached members tell whether the members are parked.
 const SAMPLED_MEMBERS: usize = 8;
@@ -41,7 +41,9 @@ impl GroupBacklog {
             > distance;
         if lane.is_streaming {
             self.continue_stream(lane, keeps_flag);
-        } else if (is_busy && !state.is_read_here() || self.spins()) && self.begin_stream(state, id)
+        } else if (is_busy && !state.is_read_here() || self.spins())
+            && Mechanism::GroupStreams.is_on()
+            && self.begin_stream(state, id)
         {
             self.continue_stream(&mut state.lanes[id], keeps_flag);
         }

@@ -6,7 +6,9 @@
 use crate::engine::lane::state::LaneState;
 use crate::engine::lane::state::stall::FENCED_MESSAGES;
 
-/// See the module's documentation. In each method, `granted` is the position after the receiver's last run.
+/// Whether the sender of one lane rings or passes fences for its receiver, and until when.
+///
+/// In each method, `granted` is the position after the receiver's last run.
 pub(crate) struct SenderFences {
     /// The fences last at least until this position is granted. 0 if there are none.
     until: u64,

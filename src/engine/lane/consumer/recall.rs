@@ -27,6 +27,6 @@ impl LaneState {
 impl<T> Consumer<T> {
     /// Begins the next granted message. False if it was recalled, which a broadcast never is.
     pub(crate) fn begin_unless_recalled(&self) -> bool {
-        self.cursor.is_some() || !self.state().decide_below(self.head + 1).is_empty()
+        self.is_member() || !self.state().decide_below(self.head + 1).is_empty()
     }
 }

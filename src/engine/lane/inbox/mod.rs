@@ -304,6 +304,13 @@ impl Inbox {
     }
 }
 
+/// The one receiver of a lane.
+pub(crate) struct Recipient {
+    pub(crate) inbox: Arc<Inbox>,
+    /// The key by which the receiver knows the lane.
+    pub(crate) key: u32,
+}
+
 /// The dispatcher's end of an inbox.
 pub(crate) struct InboxWriter {
     inbox: Arc<Inbox>,

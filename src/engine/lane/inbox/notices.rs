@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Mutex, Ordering::Relaxed};
 
-/// See the module's documentation.
+/// The notices that wait for one receiver, in the order of their numbers.
 #[derive(Default)]
 #[repr(C)]
 pub(crate) struct NoticeQueue {

@@ -25,7 +25,7 @@ const SMALL_BACKLOG_MAX: usize = 1024;
 const RECENT_FACTOR: usize = 16;
 const RECENT_RUNS_MIN: usize = 1 << 16;
 
-/// See the module's documentation.
+/// The runs that a receiver has taken out of its inbox, and has not begun.
 #[derive(Default)]
 pub(crate) struct TakenRuns {
     /// They come before the runs of the ring.

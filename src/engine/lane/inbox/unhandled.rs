@@ -20,7 +20,7 @@ use crate::sync::{Arc, Mutex, shrink_list};
 /// Beyond so many ranges of lost messages, the oldest two become one. The messages between them then count as lost.
 const LOST_RANGES_MAX: usize = 1 << 16;
 
-/// See the module's documentation.
+/// The numbers of the messages that one receiver has lost, or that its workers have not finished.
 #[derive(Default)]
 pub(crate) struct Unhandled(Mutex<Notes>);
 

@@ -1,5 +1,8 @@
-//! The bell of a lane: its bit in the doorbell of its receiver (`wait/doorbell.rs`). Only a lane with a bell joins
-//! and ends by a post (`board/posts.rs`).
+//! The bell of a lane: its bit in the doorbell of its receiver (`wait/doorbell.rs`).
+//!
+//! A sender that finds `NEEDS_RING` after a publication *rings*: it sets the bit, and wakes the receiver if that is
+//! parked. The bit tells the receiver which lane to read, so no pass has to look at all lanes. Each `Sender` of the
+//! default drive has a bell. Only such a lane joins and ends by a post (`board/posts.rs`).
 
 use super::LaneState;
 use crate::engine::lane::flags::{IS_NEW, NEEDS_RING, UNJOINED};
@@ -16,6 +19,41 @@ impl LaneState {
         self.has_bell()
     }
 
+    /// Returns the lane's key at its receiver, if it has a bell.
+    pub(crate) fn bell_key(&self) -> Option<u32> {
+        self.sender.bell.get().map(|(_, key)| *key)
+    }
+
+    /// Whether the lane has a bit in the doorbell of its receiver.
+    #[inline]
+    pub(crate) fn has_bell(&self) -> bool {
+        self.sender.bell.get().is_some()
+    }
+
+    /// Sets the lane's bit in the doorbell, if it has one. Runs no user code.
+    #[inline]
+    pub(crate) fn ring(&self) {
+        self.sender.bell.get().inspect(|(receiver, key)| receiver.ring(*key));
+    }
+
+    /// Rings the doorbell of the merge of which the lane's receiver is an input, if there is one.
+    #[inline]
+    pub(crate) fn ring_merge(&self) {
+        self.sender.bell.get().inspect(|(receiver, _)| receiver.ring_relay());
+    }
+
+    /// Wakes the receiver if it is parked. The caller has [rung](Self::ring), which is a fence.
+    #[inline(always)]
+    pub(crate) fn wake_receiver(&self) {
+        let Some((receiver, _)) = self.sender.bell.get() else { return };
+        if receiver.has_waiter() {
+            receiver.wake();
+        }
+    }
+}
+
+// How a lane with a bell joins and ends.
+impl LaneState {
     /// Whether the lane has a bell, and its join may not have been posted.
     pub(crate) fn is_unjoined(&self) -> bool {
         // Acquire: pairs with `set_joined`, so that the caller's next pass finds the post.
@@ -71,37 +109,5 @@ impl LaneState {
         self.sender.flags.fetch_and(!IS_NEW, Relaxed);
         // The first message allocates anyway, and so a later one need not.
         self.prepare_reservations();
-    }
-
-    /// Returns the lane's key at its receiver, if it has a bell.
-    pub(crate) fn bell_key(&self) -> Option<u32> {
-        self.sender.bell.get().map(|(_, key)| *key)
-    }
-
-    /// Whether the lane has a bit in the doorbell of its receiver.
-    #[inline]
-    pub(crate) fn has_bell(&self) -> bool {
-        self.sender.bell.get().is_some()
-    }
-
-    /// Sets the lane's bit in the doorbell, if it has one. Runs no user code.
-    #[inline]
-    pub(crate) fn ring(&self) {
-        self.sender.bell.get().inspect(|(receiver, key)| receiver.ring(*key));
-    }
-
-    /// Rings the doorbell of the merge of which the lane's receiver is an input, if there is one.
-    #[inline]
-    pub(crate) fn ring_merge(&self) {
-        self.sender.bell.get().inspect(|(receiver, _)| receiver.ring_relay());
-    }
-
-    /// Wakes the receiver if it is parked. The caller has [rung](Self::ring), which is a fence.
-    #[inline(always)]
-    pub(crate) fn wake_receiver(&self) {
-        let Some((receiver, _)) = self.sender.bell.get() else { return };
-        if receiver.has_waiter() {
-            receiver.wake();
-        }
     }
 }

@@ -50,8 +50,10 @@ const UNKNOWN: u32 = u32::MAX;
 /// In `id`: the dispatcher has forgotten this lane.
 const RELEASED: u32 = u32::MAX - 1;
 
-/// See the module's documentation. A line of seldom used fields lies between the two busy ones, because processors
-/// fetch lines in pairs. To align them to pairs would leave half of a cache's sets unused.
+/// What the sender, the receiver and the dispatcher of one lane share, beside its slots.
+///
+/// A line of seldom used fields lies between the two busy ones, because processors fetch lines in pairs. To align them
+/// to pairs would leave half of a cache's sets unused.
 #[repr(C)]
 pub(crate) struct LaneState {
     pub(super) sender: SenderLine,

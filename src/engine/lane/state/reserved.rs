@@ -58,7 +58,7 @@ pub(crate) type ReservationNode = Box<Node<ListedReservation>>;
 /// The node by which the sweeper shows a reservation to the writer.
 pub(crate) type ShownNode = Box<Node<Option<Arc<Reservation>>>>;
 
-/// See the module's documentation.
+/// How far the messages of one lane have reserved numbers, and the lane's spare reservations.
 #[derive(Default)]
 pub(super) struct LaneReservations {
     /// Numbers were reserved up to this position.

@@ -70,7 +70,7 @@ impl ReceiverSpec {
     }
 }
 
-/// What a receiver shares with its senders. See the module's documentation.
+/// What a receiver shares with its senders.
 pub(crate) struct Endpoint {
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) name: Option<Box<str>>,

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{Endpoint, Incoming};
-use crate::engine::board::{AnyReceiver, LaneReport, ReceiverStats};
 use crate::engine::clock::Seq;
+use crate::engine::driver::{AnyReceiver, LaneReport, ReceiverStats};
 use crate::engine::lane::{LaneState, LaneView, TargetLog};
 use crate::sync::{Arc, Ordering::Relaxed};
 

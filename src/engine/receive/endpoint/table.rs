@@ -14,7 +14,7 @@ use crate::engine::receive::progress::ProgressCell;
 use crate::engine::wait::{KeySet, Node, Stack};
 use crate::sync::{Arc, DenseSlab, Guard, Mutex, lock_without_parking};
 
-/// See the module's documentation.
+/// The lanes of one receiver, by their keys.
 #[derive(Default)]
 pub(super) struct Table {
     state: Mutex<TableState>,

@@ -33,7 +33,7 @@ use crate::engine::receive::reader::Look;
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, DenseSlab, Mechanism, POLLED_INPUTS_MAX};
 
-/// See the module's documentation.
+/// The inputs of a merge, ordered by the numbers of their next messages.
 pub(super) struct InputSet<M> {
     inputs: DenseSlab<InputState<M>>,
     current: Option<usize>,

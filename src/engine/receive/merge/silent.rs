@@ -15,7 +15,7 @@
 use crate::engine::wait::{KeySet, Parker, RungKeys};
 use crate::sync::{Arc, POLLED_INPUTS_MAX, VAIN_CHECKS_MAX};
 
-/// See the module's documentation.
+/// The inputs of a merge that it does not check until their senders ring.
 #[derive(Default)]
 pub(super) struct SilentInputs {
     /// Where the merge waits. It has the doorbell.

@@ -48,7 +48,7 @@ pub(crate) struct ProgressCell {
 struct OwnProgress {
     /// Everything up to here is handled.
     handled: AtomicU64,
-    /// See the module's documentation.
+    /// Whether the receiver passes a fence after each publication, as its waiters have asked.
     fences: AtomicU8,
     /// How many fences in a row have found no waiter. Only the receiver uses it.
     vain_fences: Count,

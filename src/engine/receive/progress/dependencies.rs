@@ -49,7 +49,9 @@ struct Loss {
     message_before: u64,
 }
 
-/// See the module's documentation. Written for each message: so those of two receivers share no cache line.
+/// The progress that one receiver publishes, and the receivers that it is behind.
+///
+/// Written for each message: so those of two receivers share no cache line.
 #[derive(Default)]
 #[repr(align(128))]
 pub(crate) struct Dependencies {

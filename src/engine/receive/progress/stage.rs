@@ -12,8 +12,8 @@
 //! the failure only when it finds nothing more. So it may return nothing else afterwards, and ends.
 
 use super::Progress;
-use crate::engine::board::AnyReceiver;
 use crate::engine::clock::Seq;
+use crate::engine::driver::AnyReceiver;
 use crate::engine::receive::Receiver;
 
 impl<T: Send + 'static> Receiver<T> {

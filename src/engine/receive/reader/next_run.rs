@@ -1,13 +1,135 @@
-//! Which run or notice comes next: the receiver merges the inbox's ring, its overflow queue and its notices.
+//! How a receiver goes on from one run to the next: it merges the inbox's ring, its overflow queue and its notices.
 
-use super::{NextNotice, RunReader};
+use super::pacing::Pacer;
+use super::{CurrentLane, NextNotice, RunReader, RunSeqs};
 use crate::engine::clock::Seq;
-use crate::engine::lane::{Notice, NoticeKeys, Queued, Run};
+use crate::engine::driver::Pace;
+use crate::engine::lane::{
+    Losses, Notice, NoticeKeys, Peeked, Queued, Released, Run, SenderFences,
+};
+use crate::engine::receive::endpoint::Endpoint;
 
 impl<T: Send + 'static> RunReader<T> {
+    /// Goes on to the next run if the current one is consumed. False if there is no message.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub(in crate::engine::receive) fn find_run(&mut self) -> bool {
+        self.has_more() || self.find_next_run()
+    }
+
+    /// Whether there is a message or a notice.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub(in crate::engine::receive) fn find_next(&mut self) -> bool {
+        self.find_run() || self.has_notice()
+    }
+
+    #[inline(always)]
+    pub(super) fn has_notice(&self) -> bool {
+        self.may_hold_back && self.notice.is_some()
+    }
+
+    /// The current run is consumed.
+    #[inline(always)]
+    pub(super) fn find_next_run(&mut self) -> bool {
+        // The entry first: a notice before its run is there then.
+        let next = self.inbox.peek();
+        if self.holds_back() || self.is_run_unfinished() || self.inbox.has_more_than_ring() {
+            return self.begin_any_run();
+        }
+        match next {
+            Peeked::Nothing => false,
+            Peeked::Single { key, seq } => self.begin_single_run(key, seq),
+            Peeked::Broadcast { key, seq, address } => {
+                self.begin_single_broadcast(key, seq, address)
+            }
+            Peeked::Other => self.begin_any_run(),
+        }
+    }
+
+    #[inline(never)]
+    fn begin_any_run(&mut self) -> bool {
+        loop {
+            if self.is_run_unfinished() {
+                self.finish_run();
+            }
+            if !self.next_run() {
+                return false;
+            }
+            if self.has_more() {
+                return true;
+            }
+        }
+    }
+
+    /// Whether the consumed run leaves something to do for [`finish_run`](Self::finish_run).
+    #[inline(always)]
+    pub(super) fn is_run_unfinished(&self) -> bool {
+        self.current.as_ref().is_some_and(|current| current.last | current.lane.is_unsettled())
+    }
+
+    #[cold]
+    fn finish_run(&mut self) {
+        let Some(current) = &mut self.current else { return };
+        if let Some(rest) = current.settle(&self.endpoint, &mut self.losses) {
+            self.taken.put_back(Queued::Run(rest));
+        }
+        let freed = current.lane.take_freed_lanes();
+        if current.last {
+            self.finish_lane();
+        }
+        freed.into_iter().for_each(Released::drop_or_panic);
+    }
+
+    /// Begins a run, which may be its lane's first.
+    pub(super) fn begin_run(&mut self, run: Run) {
+        // A run without messages has no number of its own. It must not move the progress past a notice or a gap.
+        let run = if run.len == 0 { Run { first_seq: 0, ..run } } else { run };
+        self.consumed_up_to = self.consumed_up_to();
+        self.select_lane(run.key);
+        match self.current.as_ref().and_then(|current| current.lane.cursor()) {
+            Some(_) => self.set_broadcasts(run),
+            None => self.set_run(run),
+        }
+    }
+
+    /// Begins a run of the current membership.
+    #[inline(always)]
+    fn set_broadcasts(&mut self, run: Run) {
+        let Some(CurrentLane { key, last, lane, seqs }) = &mut self.current else { return };
+        lane.grant_broadcasts(run);
+        (*last, *seqs) = (run.last, RunSeqs::new(run.first_seq, 0));
+        self.pacer = Pacer::after(run, None, false);
+        if let Some(cursor) =
+            lane.cursor().filter(|it| it.backlog.has_stream_after(lane.known_streams))
+        {
+            lane.known_streams = self.watch.add_streams(*key, cursor, lane.known_streams);
+        }
+    }
+
+    /// Begins a run of the current lane.
+    #[inline(always)]
+    pub(super) fn set_run(&mut self, run: Run) {
+        let Some(CurrentLane { key, last, lane, seqs }) = &mut self.current else { return };
+        lane.grant(run.len.into());
+        (*last, *seqs) = (run.last, RunSeqs::new(run.first_seq, run.mask()));
+
+        // A task that is still parked relies on the rings: a `try_` call can come between two polls of a `Stream`.
+        if lane.fences.are_unused(lane.granted()) && !self.parker.has_waiter() {
+            lane.with_fences(SenderFences::end);
+        }
+        if lane.fences.is_polled() {
+            self.polled.insert(*key);
+        }
+
+        let end = (lane.fences.has_bell && !run.last).then(|| lane.granted());
+        self.pacer = Pacer::after(run, end, self.has_one_lane());
+        if self.pace() == Pace::AfterPause {
+            self.plan_pause(run.len.into());
+        }
+    }
+
     /// Begins the next run of the ring, which has one message. That takes half the instructions of any other run.
     #[inline(never)]
-    pub(super) fn begin_single_run(&mut self, key: u32, seq: u64) -> bool {
+    fn begin_single_run(&mut self, key: u32, seq: u64) -> bool {
         self.select_lane(key);
         if self.has_open_gap() {
             return self.begin_any_run();
@@ -20,7 +142,7 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Begins the next run of the ring, which has one broadcast.
     #[inline(never)]
-    pub(super) fn begin_single_broadcast(&mut self, key: u32, seq: u64, address: u64) -> bool {
+    fn begin_single_broadcast(&mut self, key: u32, seq: u64, address: u64) -> bool {
         self.select_lane(key);
         if self.gap.is_some() && !self.is_next_kept() {
             return self.begin_any_run();
@@ -59,7 +181,7 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Begins the next run, or finds the notice that comes before it. False if there is neither.
-    pub(super) fn next_run(&mut self) -> bool {
+    fn next_run(&mut self) -> bool {
         if self.notice.is_some() {
             return false;
         }
@@ -190,6 +312,25 @@ impl<T: Send + 'static> RunReader<T> {
     /// Notes that the caller has read this number as handed out.
     pub(in crate::engine::receive) fn note_handed_out(&mut self, seq: u64) {
         self.handed_out = self.handed_out.max(seq);
+    }
+}
+
+impl<T: Send + 'static> CurrentLane<T> {
+    /// Frees the slot of a message that was lent and forgotten, and counts the messages that a removal has taken away.
+    /// Returns the rest of the run if a skipping member has lost its next message.
+    fn settle(&mut self, endpoint: &Endpoint, losses: &mut Losses) -> Option<Run> {
+        self.lane.release_slots();
+        let missed = Some(self.lane.take_missed()).filter(|&missed| missed > 0)?;
+        let first_seq = self.seqs.peek();
+        if self.lane.skipping_cursor().is_some() {
+            let rest = Run::of_broadcasts(missed as u32, first_seq, self.lane.next_address());
+            return Some(Run { key: self.key, ..rest });
+        }
+        // The run of a broadcast has adjacent numbers.
+        self.seqs.passed += missed;
+        losses.add(first_seq..=self.seqs.passed);
+        endpoint.add_missed(missed);
+        None
     }
 }
 

@@ -10,26 +10,6 @@ use crate::engine::lane::{Consumer, Queued, Run, SenderFences};
 use crate::sync::{prefetch, prefetch_ends};
 
 impl<T: Send + 'static> RunReader<T> {
-    /// Assigns the sequence numbers of a lane. The current run is consumed. False if that needs a pass.
-    #[inline(always)]
-    pub(super) fn assign_lane(&mut self, key: u32) -> bool {
-        let Some(lane) = self.lane_with_bell(key) else { return false };
-        let claim = self.claim(lane);
-        // One more message of the same lane changes nothing but the run's end, unless lanes that have rung take turns.
-        if self.is_one_by_one()
-            && self.rung.is_empty()
-            && self.needs_no_run(lane, claim)
-            && let Some(current) = self.current.as_mut().filter(|current| current.key == key)
-        {
-            current.lane.release_slots();
-            current.lane.grant(1);
-            current.seqs.passed = claim.first_seq - 1;
-            self.pacer.add_single();
-            return true;
-        }
-        self.begin_own_run(key, claim)
-    }
-
     /// Takes the next message of the current lane, whose run is consumed. None if that needs a pass.
     #[inline(always)]
     pub(in crate::engine::receive) fn take_from_current_lane(&mut self) -> Option<(Seq, T)> {
@@ -48,6 +28,37 @@ impl<T: Send + 'static> RunReader<T> {
             return current.lane.grant_and_pop(Seq::new(claim.first_seq));
         }
         self.begin_own_run_and_take(key, claim)
+    }
+
+    /// Locks the shard, and claims the numbers of a lane's new messages.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn claim(&self, lane: &Consumer<T>) -> SeqClaim {
+        debug_assert!(!self.has_more(), "the current run comes first");
+        if self.holds_back() {
+            return SeqClaim::default();
+        }
+        lane.prefetch();
+        self.shard.assign_own_lane(lane.state(), &self.inbox, &self.board, &self.global)
+    }
+
+    /// Assigns the sequence numbers of a lane. The current run is consumed. False if that needs a pass.
+    #[inline(always)]
+    pub(super) fn assign_lane(&mut self, key: u32) -> bool {
+        let Some(lane) = self.lane_with_bell(key) else { return false };
+        let claim = self.claim(lane);
+        // One more message of the same lane changes nothing but the run's end, unless lanes that have rung take turns.
+        if self.is_one_by_one()
+            && self.rung.is_empty()
+            && self.needs_no_run(lane, claim)
+            && let Some(current) = self.current.as_mut().filter(|current| current.key == key)
+        {
+            current.lane.release_slots();
+            current.lane.grant(1);
+            current.seqs.passed = claim.first_seq - 1;
+            self.pacer.add_single();
+            return true;
+        }
+        self.begin_own_run(key, claim)
     }
 
     /// Takes the next message of a lane that has rung, or of another one that streams. None if that needs the look.
@@ -107,17 +118,6 @@ impl<T: Send + 'static> RunReader<T> {
                 lane.prefetch();
             }
         }
-    }
-
-    /// Locks the shard, and claims the numbers of a lane's new messages.
-    #[cfg_attr(not(debug_assertions), inline(always))]
-    fn claim(&self, lane: &Consumer<T>) -> SeqClaim {
-        debug_assert!(!self.has_more(), "the current run comes first");
-        if self.holds_back() {
-            return SeqClaim::default();
-        }
-        lane.prefetch();
-        self.shard.assign_own_lane(lane.state(), &self.inbox, &self.board, &self.global)
     }
 
     /// Whether a claim is for one message, and [`begin_own_run`](Self::begin_own_run) would only grant that.

@@ -101,7 +101,7 @@ struct Offer<T> {
     is_timed: bool,
 }
 
-/// See the module's documentation.
+/// What the lock of a work queue protects: its receiver, and the calls that wait.
 pub(super) struct QueueState<T: Send + 'static> {
     /// None while a thread serves, and after the last handle was dropped.
     pub(super) receiver: Option<Box<Receiver<T>>>,

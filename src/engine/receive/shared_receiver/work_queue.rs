@@ -47,7 +47,7 @@ thread_local! {
     static SERVED: Cell<usize> = const { Cell::new(0) };
 }
 
-/// See the module's documentation.
+/// What the clones of a `SharedReceiver` share.
 pub(super) struct WorkQueue<T: Send + 'static> {
     pub(super) address: Address<T>,
     state: Mutex<QueueState<T>>,

@@ -94,7 +94,7 @@ unsafe impl Send for Memory {}
 // SAFETY: a shared reference allows nothing.
 unsafe impl Sync for Memory {}
 
-/// The owner's end of a region. See the module's documentation.
+/// The owner's end of a region.
 pub(super) struct Region {
     open: Option<Chunk>,
     blocks: Box<[OwnedBlock]>,

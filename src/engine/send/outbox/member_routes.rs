@@ -9,7 +9,7 @@ use crate::engine::lane::LaneState;
 use crate::engine::send::members::Member;
 use crate::sync::Arc;
 
-/// See the module's documentation.
+/// The lanes of one outbox to the members of one group.
 pub(super) struct MemberRoutes<T> {
     places: Vec<Place<T>>,
     /// For each place, the member's part in the hash that is its weight for a key.

@@ -10,7 +10,8 @@ use crate::engine::driver::{Condition, Policy};
 use crate::engine::error::SendError;
 use crate::engine::lane::{Producer, WAKE_FLAGS};
 use crate::engine::send::lane_protocol::{detect_close, finish_publish_locked};
-use crate::engine::send::writer::{SeqDecided, Stamped, Writer};
+use crate::engine::send::stamping::{SeqDecided, Stamped};
+use crate::engine::send::writer::Writer;
 
 /// What has become of a value. A value that was sent has its sequence number here if the call asked for it.
 pub(super) type Outcome<T> = Result<Option<Seq>, SendError<T>>;

@@ -1,19 +1,19 @@
 //! Access to private parts, for the project's own tests, models and benches. Nothing here is stable.
 
-pub use super::board::{DuePass, Floor, ReadPoints, ReadPointsView, SeqTimes};
-pub use super::clock::{ClockCell, ClockRecord, RangeCell, SeqCell, SeqState, Withdrawal};
-pub use super::lane::{Ring, SourceCount};
-pub use super::wait::{CombiningGuard, CombiningLock, ReadySet};
+pub use crate::engine::board::{DuePass, Floor, ReadPoints, ReadPointsView, SeqTimes};
+pub use crate::engine::clock::{ClockCell, ClockRecord, RangeCell, SeqCell, SeqState, Withdrawal};
+pub use crate::engine::lane::{Ring, SourceCount};
+pub use crate::engine::wait::{CombiningGuard, CombiningLock, ReadySet};
 pub use crate::sync::{
     HAS_SWITCHES, at_each_site, barrier_form, burst_pauses, heavy_barriers, lane_reads, sites,
     yields,
 };
 
-use super::board::{Claims, settle_all};
-use super::dispatcher::ActivityLimits;
-use super::handle::{Builder, Engine};
-use super::lane::{ListedReservation, Reservation};
-use super::wait::{Node, Stack};
+use super::{Builder, Engine};
+use crate::engine::board::{Claims, settle_all};
+use crate::engine::dispatcher::ActivityLimits;
+use crate::engine::lane::{ListedReservation, Reservation};
+use crate::engine::wait::{Node, Stack};
 use crate::sync::Arc;
 
 /// Makes lanes idle as soon as a pass finds no message in them.

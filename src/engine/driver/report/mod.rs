@@ -1,4 +1,13 @@
-//! Counts and times for reports.
+//! What reports ask of a shard: its counts and times.
+//!
+//! [`receiver`] has what receivers report about themselves, and [`registry`] finds them.
+
+mod receiver;
+mod registry;
+
+pub(crate) use receiver::{AnyReceiver, LaneReport};
+pub use receiver::{HeldUp, LaneStats, ReceiverStats};
+pub(crate) use registry::{Alive, Registry};
 
 use std::time::Duration;
 

@@ -1,0 +1,219 @@
+//! How a [`Writer`] learns the sequence number of its message: `send_stamped` and `stamped`.
+//!
+//! `send_stamped` waits for the number, and must know what became of the value if the receiver leaves meanwhile. So it
+//! asks a leaving receiver to keep that value in the lane, and then returns it to the caller.
+
+use std::future::poll_fn;
+
+use super::lane_protocol::{detect_close, join_if_new, wait_for_free_slots};
+use super::writer::Writer;
+use crate::engine::clock::Seq;
+use crate::engine::driver::{Condition, Deferred, LastSeq, Numbering, Policy, Shard};
+use crate::engine::error::{SendError, StampedError};
+use crate::engine::lane::{IS_NEW, LaneState, NEEDS_RING, Producer, SUSPENDED, WAKE_FLAGS};
+use crate::engine::wait::Parker;
+use crate::sync::Arc;
+
+impl<T: Send + 'static> Writer<T> {
+    pub(crate) fn send_stamped(&mut self, value: T) -> Result<Seq, SendError<T>> {
+        let producer = &mut self.producer;
+        // Checked first: this call may come from a destructor that the leaving receiver runs. A wait for that receiver
+        // would never end.
+        if detect_close(producer) {
+            return Err(self.send_error(value));
+        }
+        self.shard.sweep_first_messages();
+        let pushed = match producer.push(value) {
+            Err(value) if wait_for_free_slots(&self.shard, producer, None).is_ok() => {
+                producer.push(value)
+            }
+            pushed => pushed,
+        };
+        pushed.map_err(|value| self.send_error(value))?;
+        if let Some(seq) =
+            self.publish_and_stamp().notify(&self.shard, self.producer.lane().state())
+        {
+            return Ok(seq);
+        }
+        let mut decided = SeqDecided::new(&self.shard, &self.producer);
+        // If the engine is closed, there is no outcome.
+        self.shard.wait(&mut decided, None).ok();
+        self.finish_seq_wait(decided.outcome).0
+    }
+
+    /// [Publishes](Self::publish_for_seq) a value, and claims its number if that needs no wait. Runs no user code.
+    ///
+    /// The claim comes before the wake-up, since the receiver may take the sender's core.
+    #[inline]
+    pub(super) fn publish_and_stamp(&self) -> Stamped {
+        let (flags, lane) = (self.publish_for_seq(), self.producer.lane().state());
+        let is_free = lane.has_bell() && !self.shard.live().board().lock.seems_held();
+        let Some(deferred) = is_free.then(|| self.shard.claim_own(lane)).flatten() else {
+            return Stamped { seq: None, flags, deferred: Deferred::default() };
+        };
+        let seq = lane.seq_for_writer(self.producer.tail()).filter(|_| !lane.release_last());
+        // A message with a number needs neither a pass nor the sweeper.
+        let flags = if seq.is_some() && flags != 0 { NEEDS_RING } else { flags };
+        Stamped { seq: seq.map(Seq::new), flags, deferred }
+    }
+
+    /// Publishes a value whose sequence number the caller waits for. Returns the wake-up flags that it has found.
+    ///
+    /// If the receiver leaves before the value has its number, the receiver keeps the value in the lane, and
+    /// [`finish_seq_wait`](Self::finish_seq_wait) takes it back.
+    #[inline]
+    pub(crate) fn publish_for_seq(&self) -> u32 {
+        self.producer.state().keep_last(self.producer.tail());
+        let flags = join_if_new(&self.shard, &self.producer, self.producer.publish());
+        if flags & SUSPENDED != 0 {
+            // A pass is deciding whether the value counts as sent. The sender must not go on before that.
+            self.producer.state().wait_until_resumed();
+        }
+        if flags & IS_NEW != 0 {
+            // The caller sees to the number.
+            self.producer.state().finish_first_message();
+        }
+        flags & WAKE_FLAGS & !IS_NEW
+    }
+
+    /// Ends the wait for the sequence number of the last value. `outcome` is `None` if the engine is closed.
+    ///
+    /// Also returns the values that have numbers and were never read. The caller drops them where it holds no lock.
+    pub(crate) fn finish_seq_wait(
+        &mut self,
+        outcome: Option<SeqOutcome>,
+    ) -> (Result<Seq, SendError<T>>, Vec<T>) {
+        let producer = &mut self.producer;
+        let tail = producer.tail();
+        let mut unread = Vec::new();
+        let last_seq = || producer.state().seq_for_writer(tail).map(SeqOutcome::Assigned);
+        let result = match outcome.or_else(last_seq) {
+            // The number can come just after a leaving receiver has kept the value. Then the value is not sent.
+            Some(SeqOutcome::Assigned(seq)) => match producer.state().release_last() {
+                true => {
+                    producer.close();
+                    producer.take_back(1, &mut unread).pop().map_or(Ok(seq), Err)
+                }
+                false => Ok(seq),
+            },
+            Some(SeqOutcome::Drained(head)) if head < tail => {
+                let last = producer.take_back_from(head, 1, &mut unread).pop();
+                Err(last.expect("the head is before the last value"))
+            }
+            // The receiver saw the number before it dropped the value.
+            Some(SeqOutcome::Drained(_)) => Ok((producer.state().seq_of_last(tail))
+                .expect("a leaving receiver keeps the last value if that has no number")),
+            Some(SeqOutcome::Revoked(end)) => {
+                producer.close();
+                let last =
+                    producer.take_back_revoked(end, 1, &mut unread).and_then(|mut last| last.pop());
+                Err(last.expect("`SeqDecided` has claimed the values from the end on"))
+            }
+            None => Err(producer.take_back_last()),
+        };
+        (result.map(Seq::new).map_err(|value| self.send_error(value)), unread)
+    }
+
+    /// Gives up the wait for the sequence number of the last value, which stays sent.
+    pub(super) fn abandon_seq_wait(&self) {
+        let state = self.producer.state();
+        if state.release_last() && state.is_left_behind(self.producer.tail()) {
+            self.shard.add_discarded(1);
+        }
+    }
+
+    pub(crate) fn stamped(&self) -> Result<Seq, StampedError> {
+        self.last_seq().wait()
+    }
+
+    pub(super) async fn stamped_async(&mut self) -> Result<Seq, StampedError> {
+        poll_fn(|cx| self.budget.poll_proceed(cx)).await;
+        let stamped = self.last_seq().wait_async().await;
+        self.budget.spend();
+        stamped
+    }
+
+    fn last_seq(&self) -> LastSeq<'_> {
+        let Self { shard, producer, .. } = self;
+        LastSeq::of_writer(shard, producer.lane().state(), producer.tail(), producer.returned())
+    }
+}
+
+/// A value that was published for its sequence number. The receiver has yet to learn of it.
+#[must_use = "other threads rely on it"]
+pub(super) struct Stamped {
+    /// None if the caller has to wait until that [is decided](SeqDecided).
+    pub(super) seq: Option<Seq>,
+    pub(super) flags: u32,
+    pub(super) deferred: Deferred,
+}
+
+impl Stamped {
+    /// Wakes the receiver and the waiters for the clock. Returns the number.
+    #[inline]
+    pub(super) fn notify(self, shard: &Shard, lane: &Arc<LaneState>) -> Option<Seq> {
+        shard.notify_published(lane, self.flags);
+        shard.run_deferred(self.deferred);
+        self.seq
+    }
+}
+
+/// What has become of a value whose sequence number the sender waits for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum SeqOutcome {
+    /// The value has this number.
+    Assigned(u64),
+    /// The receiver has left, and has dropped the messages before this position.
+    Drained(u64),
+    /// The sender was fenced at this position, before the value.
+    Revoked(u64),
+}
+
+/// It is decided what becomes of the value that [`Writer::publish_for_seq`] has published.
+///
+/// The thread that claims its number or revokes the sender publishes that, and wakes the lane's parker. So does a
+/// receiver that has drained the lane.
+pub(super) struct SeqDecided<'a> {
+    shard: &'a Shard,
+    lane: &'a Arc<LaneState>,
+    /// The position after the value.
+    tail: u64,
+    pub(super) outcome: Option<SeqOutcome>,
+}
+
+impl<'a> SeqDecided<'a> {
+    pub(super) fn new<T>(shard: &'a Shard, producer: &'a Producer<T>) -> Self {
+        Self { shard, lane: producer.lane().state(), tail: producer.tail(), outcome: None }
+    }
+}
+
+impl Condition for SeqDecided<'_> {
+    fn policy(&self) -> Policy {
+        Policy::OWN_SEQ
+    }
+
+    fn look(&mut self) -> bool {
+        let Self { shard, lane, tail, .. } = *self;
+        let seq = lane.seq_for_writer(tail).filter(|&seq| shard.may_tell_writer(lane, seq));
+        // If the receiver leaves before the value is taken back, `drained` decides.
+        let revoked = || lane.revoked_at().filter(|&end| end < tail && lane.claim_from(end));
+        let drained = || lane.drained_up_to().map(SeqOutcome::Drained);
+        self.outcome = (seq.map(SeqOutcome::Assigned))
+            .or_else(drained)
+            .or_else(|| revoked().map(SeqOutcome::Revoked));
+        self.outcome.is_some()
+    }
+
+    fn numbering(&self) -> Numbering<'_> {
+        Numbering::of_writer(self.lane)
+    }
+
+    fn parker(&self) -> Option<&Arc<Parker>> {
+        Some(self.lane.parker())
+    }
+
+    fn announce(&mut self, _: &Arc<Parker>) -> bool {
+        self.lane.announce_seq_wait();
+        false
+    }
+}
