@@ -15,7 +15,7 @@ const AT_REST: u8 = 0;
 const DUE: u8 = 1;
 const UNDER_WAY: u8 = 2;
 
-/// Whether a pass of one shard is at rest, due, or under way.
+/// Whether a shard needs a pass before a receiver can trust an empty look.
 #[derive(Debug, Default)]
 pub struct DuePass(AtomicU8);
 

@@ -12,7 +12,7 @@
 use crate::engine::lane::{Inbox, LaneState, NewLane};
 use crate::sync::Arc;
 
-/// What a sender with a bell leaves for the next pass.
+/// The join or the end of a sender with a bell, or the close of a receiver, for the next pass to apply.
 pub(crate) enum Post {
     /// A sender joins. Several threads can post that for one lane.
     Join { lane: Arc<LaneState>, inbox: Arc<Inbox>, new: NewLane },

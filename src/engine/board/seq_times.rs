@@ -21,7 +21,7 @@ use crate::sync::{Backoff, Ordering::Relaxed, TIME_SAMPLES};
 /// In `state`: how many samples there are, or all of these bits while they move. The other bits count the moves.
 const LEN: u64 = u16::MAX as u64;
 
-/// The times at which one shard has assigned its sequence numbers.
+/// Samples of the times at which one shard has assigned sequence numbers.
 #[derive(Debug)]
 pub struct SeqTimes {
     state: AtomicU64,

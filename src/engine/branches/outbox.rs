@@ -7,9 +7,9 @@
 //! ```
 //!
 //! A **window** has up to 64 messages. The target of each is known. The window becomes one run for each target, with a
-//! mask if the sequence numbers are not adjacent. A message that does not fit ends the window and takes a *step* of its
-//! own: its target is a group, has gone, or is not known yet. Many messages in a row for one target also take a step.
-//! So no message overtakes an earlier one.
+//! mask if the sequence numbers are not adjacent. A message that does not fit ends the window: its target is a group,
+//! has gone, or is not known yet. It begins a **series**, which is all messages in a row for one target, as one run. So
+//! do many messages in a row for any target. No message overtakes an earlier one.
 
 use std::ops::Range;
 
@@ -26,7 +26,7 @@ use crate::sync::{Arc, Mechanism};
 const WINDOW: u64 = u64::BITS as u64;
 
 /// From this many messages in a row for one target, a plain run of any length is better than a window.
-const STEP_MIN: u64 = 32;
+const SERIES_MIN: u64 = 32;
 
 /// An outbox: a log that names the target of each message, and one lane for each target.
 struct OutboxState {
@@ -55,7 +55,7 @@ struct OutboxTarget {
 
 /// How the turn goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum Status {
     Next,
     /// All messages that the pass has collected have their numbers.
     Done,
@@ -118,25 +118,25 @@ fn end_target(log: &TargetLog, change: LaneChange) -> Change {
 impl Branch for OutboxState {
     fn turn(&mut self, turn: &mut Turn<'_>) -> Turned {
         let before = turn.assigned;
-        let mut step = Step::Next;
+        let mut status = Status::Next;
         let mut last_seq = 0;
         let mut next_mark = None;
-        while step == Step::Next {
+        while status == Status::Next {
             next_mark = turn.assign_due_marks();
             let start = turn.assigned;
             let turn_end = if turn.ended { turn.tail } else { before + TURN_MAX };
-            step = if start == turn.tail {
-                Step::Done
+            status = if start == turn.tail {
+                Status::Done
             } else if start == turn_end {
-                Step::Paused
+                Status::Paused
             } else {
                 let end = turn.tail.min(turn_end).min(next_mark.unwrap_or(u64::MAX));
                 let in_a_row = self.log.repeats(start, end);
-                let fits_window = in_a_row < STEP_MIN && start + in_a_row < end;
+                let fits_window = in_a_row < SERIES_MIN && start + in_a_row < end;
                 if fits_window && Mechanism::OutboxWindow.is_on() && self.assign_window(turn, end) {
-                    Step::Next
+                    Status::Next
                 } else {
-                    self.assign_step(turn, in_a_row)
+                    self.assign_series(turn, in_a_row)
                 }
             };
             // Not after the loop: the marks behind the last message get their numbers there.
@@ -152,12 +152,12 @@ impl Branch for OutboxState {
             turn.wakes_writer = true;
         }
         // The messages before the mark were published after this pass read the tail. No sweep may take them.
-        turn.needs_pass |= step == Step::Done && next_mark.is_some();
-        if turn.ended && step == Step::Done {
+        turn.needs_pass |= status == Status::Done && next_mark.is_some();
+        if turn.ended && status == Status::Done {
             self.targets.iter_mut().for_each(|target| finish_target(target, turn));
             return Turned::Ended;
         }
-        if step == Step::Paused { Turned::More } else { Turned::Done }
+        if status == Status::Paused { Turned::More } else { Turned::Done }
     }
 
     fn prepare_for_spinning(&self) -> usize {
@@ -218,7 +218,7 @@ impl OutboxState {
         }
     }
 
-    /// Assigns the next window. False if it is empty, because the next message takes a step.
+    /// Assigns the next window. False if it is empty, because the next message begins a series.
     #[inline(never)]
     fn assign_window(&mut self, turn: &mut Turn<'_>, end: u64) -> bool {
         // The window has `len` messages, for the first `count` of these targets.
@@ -250,12 +250,12 @@ impl OutboxState {
     }
 
     /// Assigns the next `len` messages, which are all for one target.
-    fn assign_step(&mut self, turn: &mut Turn<'_>, len: u64) -> Step {
+    fn assign_series(&mut self, turn: &mut Turn<'_>, len: u64) -> Status {
         let index = self.log.target(turn.assigned);
         let Some(Some(target)) = self.targets.get_mut(usize::from(index)) else {
             // Added after this pass applied the changes. The pass that knows the target goes on from here.
             (turn.tail, turn.needs_pass) = (turn.assigned, true);
-            return Step::Unknown;
+            return Status::Unknown;
         };
         let Turn { sequencer, destinations, keeps_flags, .. } = turn;
         let route = target.route.filter(|route| !destinations[route.destination].gone);
@@ -275,7 +275,7 @@ impl OutboxState {
         target.assigned += len;
         turn.assigned += len;
         self.finish_target_if_due(turn, index);
-        Step::Next
+        Status::Next
     }
 
     fn finish_target_if_due(&mut self, turn: &mut Turn<'_>, index: u16) {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// The runs that hold the newest messages.
+/// Chooses the newest messages among runs that come in any order.
 ///
 /// `Owner` names the lane or the membership of a run.
 pub(super) struct Newest<Owner> {

@@ -18,6 +18,7 @@ use crate::sync::Mechanism;
 /// Where a few loads say that the next message is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Glance {
+    /// The current run has it.
     InRun,
     /// Another lane than the current one may have rung.
     OtherLane,

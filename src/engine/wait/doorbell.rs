@@ -27,7 +27,7 @@ use crate::sync::{DOORBELL_KEYS, Ordering::Relaxed};
 /// The bit that stands for all keys from [`DOORBELL_KEYS`] on.
 const HIGH_KEYS: u64 = 1 << DOORBELL_KEYS;
 
-/// One bit for each lane of a receiver, which the lane's sender sets after a message.
+/// One bit for each lane with a bell. A sender sets its bit when a flag asks it to ring.
 #[derive(Default)]
 pub(crate) struct Doorbell {
     word: AtomicU64,

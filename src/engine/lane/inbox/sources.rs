@@ -16,7 +16,7 @@ use crate::sync::{Arc, Count, Ordering::Relaxed};
 const HAD_SOURCE: u64 = 1;
 const ONE_SOURCE: u64 = 2;
 
-/// How many sources a receiver has, or that its last one has ended.
+/// Counts the sources of a receiver, and refuses new ones once the last has ended.
 #[derive(Debug, Default)]
 pub struct SourceCount(AtomicU64);
 

@@ -14,7 +14,7 @@ use crate::engine::receive::progress::ProgressCell;
 use crate::engine::wait::{KeySet, Node, Stack};
 use crate::sync::{Arc, DenseSlab, Guard, Mutex, lock_without_parking};
 
-/// The lanes of one receiver, by their keys.
+/// A receiver's lanes and memberships by their keys, and its other state behind the same lock.
 #[derive(Default)]
 pub(super) struct Table {
     state: Mutex<TableState>,

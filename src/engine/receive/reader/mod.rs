@@ -104,6 +104,7 @@ enum NextNotice {
 
 /// A lane and its current run. The consumer knows how much of the run is left.
 struct CurrentLane<T> {
+    /// The index by which the receiver, its doorbell and its runs name the lane.
     key: u32,
     last: bool,
     lane: Consumer<T>,
