@@ -370,6 +370,24 @@ fn broadcasting_allocates_nothing() {
     });
 }
 
+#[test]
+fn a_member_that_parks_after_a_stream_allocates_nothing() {
+    let mut feed = Engine::new().group().broadcaster();
+    let mut member = feed.group().subscribe();
+    let mut cx = Context::from_waker(Waker::noop());
+    assert_allocates_nothing("the end of a stream", || {
+        parts::let_stream(&feed, true);
+        feed.send(7_u8).unwrap();
+        member.try_recv().unwrap();
+        assert!(parts::is_streaming(&feed));
+
+        // A task yields before it parks.
+        let mut receiving = member.recv_async();
+        (0..4).for_each(|_| assert!(Pin::new(&mut receiving).poll(&mut cx).is_pending()));
+        assert!(!parts::is_streaming(&feed));
+    });
+}
+
 /// With thousands of channels, their size decides how many cache misses a message takes.
 #[test]
 fn a_small_channel_takes_about_four_kilobytes() {

@@ -12,7 +12,7 @@
 //! in the same way, and its member ends where a new one would begin. `dispatcher/open_changes.rs` keeps that order.
 
 use super::call;
-use crate::engine::board::Sent;
+use crate::engine::board::{Recurring, Sent};
 use crate::engine::dispatcher::{Change, Dispatcher};
 use crate::engine::lane::{Cursor, GroupBacklog, Inbox, Inboxes};
 use crate::sync::Arc;
@@ -65,7 +65,13 @@ pub(crate) fn number(sent: Vec<Sent>) -> Change {
 
 /// Returns the change for a member that does not poll the lanes of its group any more.
 pub(crate) fn end_streams(backlog: Arc<GroupBacklog>) -> Change {
-    call(None, None, move |dispatcher| make_eager(dispatcher, &backlog))
+    Change::Recur(backlog)
+}
+
+impl Recurring<Dispatcher> for GroupBacklog {
+    fn apply(&self, dispatcher: &mut Dispatcher) {
+        make_eager(dispatcher, self);
+    }
 }
 
 /// Returns the change for a group that was dropped while it had members.

@@ -1,5 +1,5 @@
 //! What groups, outboxes and followers do within a pass. The dispatcher calls this code through the traits `Branch` and
-//! `ExplicitOrder`, and through `Change::Call`.
+//! `ExplicitOrder`, and through the changes that it applies.
 //!
 //! ```text
 //!   a handle ──Change──▶ the shard's list ──a pass applies it──▶ a branch joins the sources
