@@ -244,6 +244,23 @@ fn mutexes_of_the_engines_tests_are_instrumented() {
     });
 }
 
+/// Counts of passes and fences also show that a thread has parked, or that a promise holds. These counts show only a
+/// cost.
+#[test]
+fn tests_of_costs_stand_in_their_folder() {
+    const COUNTS: [&str; 4] = ["burst_pauses", "heavy_barriers", "lane_reads", "yields"];
+    check(|file, complain| {
+        if !file.path.starts_with("tests/engine/") || file.path.starts_with("tests/engine/cost/") {
+            return;
+        }
+        for (number, line) in file.lines() {
+            if COUNTS.iter().any(|count| line.contains(&format!("parts::{count}"))) {
+                complain(number, "a count of a cost outside of tests/engine/cost");
+            }
+        }
+    });
+}
+
 #[test]
 fn orderings_are_named_sites_and_explained() {
     let mut sites = BTreeMap::new();

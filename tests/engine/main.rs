@@ -1,4 +1,4 @@
-//! The engine's tests, in folders named after those of `src/engine`.
+//! The engine's tests, in folders named after those of `src/engine`. The folder `cost` has the tests of speed.
 //!
 //! They are one program, since building one for each file takes longer than running them.
 //! `cargo test --test engine receive::` runs the tests of a folder, and `receive::merge::` those of a file.
@@ -13,8 +13,6 @@ mod support;
 
 /// How threads and tasks park, spin and wake.
 mod wait {
-    mod barriers;
-    mod busy;
     mod doorbell;
     mod many_waiters;
     mod parking;
@@ -41,7 +39,7 @@ mod dispatcher {
 
 /// Which thread runs a pass, and what a held shard delays.
 mod driver {
-    pub(crate) mod isolation;
+    mod isolation;
     mod lock_free;
     mod polling;
     #[cfg(target_os = "linux")]
@@ -122,4 +120,21 @@ mod whole {
     mod reported_numbers;
     mod soak;
     mod together;
+}
+
+/// What calls cost, counted in passes, fences, barriers, reads of lanes and yields.
+///
+/// A failure here means that the engine has become slower, not that it is wrong.
+mod cost {
+    mod barriers;
+    mod bystanders;
+    mod fast_path;
+    mod fences;
+    mod lane_reads;
+    mod pauses;
+    mod streams;
+    mod sweeps;
+    mod topology;
+    mod wake_ups;
+    mod yields;
 }

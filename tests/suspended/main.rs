@@ -5,7 +5,7 @@
 //!
 //! [`calls`] has the calls, [`scene`] the channel, and [`stepping`] and [`breakpoint`] the suspension. Linux on x86-64.
 //!
-//! [`races`] is a second test, which suspends several calls at once. [`peaks`] counts the instructions of calls.
+//! [`races`] is a second test, which suspends several calls at once. [`cost`] counts the instructions of calls.
 //!
 //! On a system that allows no breakpoints, `all` steps to each instruction, and takes up to an hour.
 
@@ -15,9 +15,9 @@
 
 mod breakpoint;
 mod calls;
+mod cost;
 #[path = "../support/effort.rs"]
 mod effort;
-mod peaks;
 mod races;
 mod scene;
 #[path = "../support/skipped.rs"]

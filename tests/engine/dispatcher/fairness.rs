@@ -1,17 +1,16 @@
-//! When each message is served, and what other lanes cost: counted in passes, requests for passes and numbers, never in
-//! time.
+//! When each message is served: counted in passes and in the messages before it, never in time.
 //!
 //! Nearly every test is one thread with passes by hand. The constants say what is bounded, and by how much.
 
 mod idle_lanes;
 mod windows;
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::thread;
 
-use crate::support::{Drops, to_the_end, until_kicked_since};
-use mainspring::{Drive, Engine, Event, Receiver, Sender, TrySendError, parts};
+use crate::support::channels::stream;
+use crate::support::waiters::parked_receiver;
+use crate::support::{ByHand, Drops, to_the_end, until_kicked_since};
+use mainspring::{Engine, Event, Receiver, Sender, TrySendError, parts};
 
 /// Passes until a message has its number, whatever other lanes send.
 const PASSES: u64 = 1;
@@ -24,49 +23,6 @@ const SHORT_WAYS: u64 = 64;
 
 /// and, if only one lane sends to it, before all other lanes have had a pass.
 const SHORT_WAYS_ALONE: u64 = 256;
-
-/// Requested passes while many messages go by, with any number of parked receivers: at most what the last one to park
-/// has caused.
-const KICKS: u64 = 8;
-
-/// An engine that passes by hand, and how often it has said that a pass is due.
-pub(crate) struct ByHand {
-    pub(crate) engine: Engine,
-    hooks: Arc<AtomicU64>,
-}
-
-impl ByHand {
-    pub(crate) fn new(inbox: usize, capacity: usize) -> Self {
-        let hooks = Arc::new(AtomicU64::new(0));
-        let calls = hooks.clone();
-        let drive = Drive::manual(move || {
-            calls.fetch_add(1, SeqCst);
-        });
-        let builder = Engine::builder().inbox(inbox).capacity(capacity).drive(drive);
-        Self { engine: builder.build().unwrap(), hooks }
-    }
-
-    /// How often the hook was called.
-    pub(crate) fn hooks(&self) -> u64 {
-        self.hooks.load(SeqCst)
-    }
-
-    pub(crate) fn passes(&self) -> u64 {
-        parts::passes(&self.engine).unwrap()
-    }
-
-    pub(crate) fn clock(&self) -> u64 {
-        self.engine.clock().now().get()
-    }
-
-    /// One pass that makes no other pass due.
-    #[track_caller]
-    pub(crate) fn pass_once(&self) {
-        let before = self.passes();
-        self.engine.pass();
-        assert_eq!(self.passes() - before, 1, "one pass was not enough");
-    }
-}
 
 /// Everything that is there, with its sequence numbers.
 pub(crate) fn take<T: Send + 'static>(rx: &mut Receiver<T>) -> Vec<(u64, T)> {
@@ -256,132 +212,26 @@ fn the_short_way_forgets_no_other_receiver() {
     });
 }
 
-/// Goal: parked receivers cost the others nothing. Method: 64 threads are parked in `recv`, on lanes that have sent
-/// before. 10,000 messages go back and forth, and no pass is requested for them; then all threads are woken.
+/// Goal: parked receivers stay parked beside the traffic of another channel, and wake for their own messages.
 #[test]
-fn parked_receivers_cost_others_no_extra_pass() {
+fn parked_receivers_wake_for_their_own_messages_only() {
     to_the_end(|| {
         let engine = Engine::new();
         let (mut tx, mut rx) = engine.channel();
-        let mut sleepers = Vec::new();
-        for _ in 0..64 {
-            let (mut wakes, mut sleeps) = engine.channel();
-            wakes.send("spoke").unwrap();
-            sleeps.recv().unwrap();
-            let kicks = parts::pass_requests(&engine);
-            let thread = thread::spawn(move || sleeps.recv().unwrap().1);
-            until_kicked_since(&engine, kicks);
-            sleepers.push((wakes, thread));
-        }
-        let exchange = |rx: &mut Receiver<u64>, tx: &mut Sender<u64>, n| {
-            tx.send(n).unwrap();
-            assert_eq!(rx.recv().unwrap().1, n);
-        };
-        // The first message of a lane always requests a pass.
-        exchange(&mut rx, &mut tx, 0);
-        let kicks = parts::pass_requests(&engine);
-        (0..10_000).for_each(|n| exchange(&mut rx, &mut tx, n));
-        assert!(
-            parts::pass_requests(&engine) - kicks <= KICKS,
-            "{} kicks",
-            parts::pass_requests(&engine) - kicks
-        );
-        assert!(sleepers.iter().all(|(_, thread)| !thread.is_finished()));
-        for (mut wakes, thread) in sleepers {
-            wakes.send("wakes").unwrap();
-            assert_eq!(thread.join().unwrap(), "wakes");
+        let parked = Vec::from_iter((0..64).map(|_| parked_receiver(&engine)));
+        stream(&mut tx, &mut rx, 10_000);
+        assert!(parked.iter().all(|(_, thread)| !thread.is_finished()));
+        for (mut tx, thread) in parked {
+            tx.send(7).unwrap();
+            assert_eq!(thread.join().unwrap(), 7);
         }
     });
 }
 
-/// A receiver with several full lanes, an outbox, and an ended lane. Unless `is_jammed`, it reads all of them.
-fn jam(engine: &Engine, is_jammed: bool) -> impl Sized {
-    let mut stuck = engine.options().capacity(2).inbox(1).receiver().unwrap();
-    let mut lanes: Vec<_> = (0..8).map(|_| engine.sender(&stuck.address()).unwrap()).collect();
-    let mut out = engine.outbox();
-    let target = out.add(&stuck.address()).unwrap();
-    for lane in &mut lanes {
-        while lane.try_send(0).is_ok() {}
-        engine.run_until_idle();
-    }
-    while out.try_send(target, 0).is_ok() {}
-    drop(lanes.pop());
-    engine.run_until_idle();
-    assert_eq!(stuck.len(), 18);
-    if !is_jammed {
-        (0..18).for_each(|_| _ = stuck.try_recv().unwrap());
-    }
-    (stuck, lanes, out)
-}
-
-/// What it takes to bring messages from one end to the other.
-#[derive(Debug, PartialEq, Eq)]
-struct Costs {
-    passes: u64,
-    kicks: u64,
-    short_ways: u64,
-    hooks: u64,
-    /// For each message, its number above the clock at the beginning, and its value.
-    came: Vec<(u64, u64)>,
-}
-
-fn costs(by_hand: &ByHand, is_by_hand: bool, jammed: bool) -> Costs {
-    let engine = &by_hand.engine;
-    // The ends are there in any case, since `run_until_idle` passes every shard.
-    let _jam = jam(engine, jammed);
-    let (mut tx, mut rx) = engine.channel();
-    engine.run_until_idle();
-    let begin = engine.clock().now().get();
-    let before = (engine.stats(), by_hand.hooks());
-    let mut came = Vec::new();
-    for burst in (0..500).map(|n| n % 7 + 1) {
-        tx.send_batch(0..burst).unwrap();
-        for _ in 0..burst {
-            if is_by_hand {
-                engine.run_until_idle();
-            }
-            let (seq, value) = rx.try_recv().unwrap();
-            came.push((seq.get() - begin, value));
-        }
-        // The inbox is empty, and the receiver looks.
-        assert!(rx.try_recv().is_err());
-        tx.send(burst).unwrap();
-        engine.run_until_idle();
-        let (seq, value) = rx.recv().unwrap();
-        came.push((seq.get() - begin, value));
-    }
-    let after = engine.stats();
-    Costs {
-        passes: after.passes - before.0.passes,
-        kicks: after.kicks - before.0.kicks,
-        short_ways: after.short_ways - before.0.short_ways,
-        hooks: by_hand.hooks() - before.1,
-        came,
-    }
-}
-
-/// Goal: a receiver that does not read costs senders to other receivers nothing. Method: the same script beside a jam
-/// and beside a receiver that has read takes the same passes, requests and calls of the hook; by hand, and where
-/// callers drive.
-#[test]
-fn a_stuck_receiver_costs_the_others_nothing() {
-    for is_by_hand in [true, false] {
-        let [free, jammed] = [false, true].map(|jammed| {
-            let mut by_hand = ByHand::new(64, 64);
-            if !is_by_hand {
-                by_hand.engine = Engine::builder().inbox(64).capacity(64).build().unwrap();
-            }
-            costs(&by_hand, is_by_hand, jammed)
-        });
-        assert!(free.passes >= 500 && free.came.len() > 2000, "{free:?}");
-        assert_eq!(free, jammed);
-    }
-}
-
-/// Goal: a receiver that leaves with unread messages in many lanes disturbs no other end, and takes few passes. Method:
-/// a thousand full lanes, most of whose runs are in the overflow queue. Beside them a lane that has sent, and an outbox
-/// with unnumbered messages for the leaving receiver and for one that stays. All values of the full lanes are dropped
-/// once, and later ones come back.
+/// Goal: a receiver that leaves with unread messages in many lanes disturbs no other end. Method: a thousand full
+/// lanes, most of whose runs are in the overflow queue. Beside them a lane that has sent, and an outbox with unnumbered
+/// messages for the leaving receiver and for one that stays. All values of the full lanes are dropped once, and later
+/// ones come back.
 #[test]
 fn a_receiver_leaves_many_full_lanes() {
     const LANES: usize = 1000;
@@ -408,12 +258,9 @@ fn a_receiver_leaves_many_full_lanes() {
     out.send(to_stays, 1).unwrap();
     assert_eq!(out.len(), 3);
 
-    let before = (parts::pass_requests(engine), by_hand.passes());
     drop(leaves);
     assert_eq!(drops.count(), LANES * 4 + 1);
-    assert_eq!(parts::pass_requests(engine) - before.0, 1);
     engine.run_until_idle();
-    assert!(by_hand.passes() - before.1 <= 3, "{} passes", by_hand.passes() - before.1);
     let came = take(&mut stays);
     let numbers: Vec<u64> = came.iter().map(|&(number, _)| number).collect();
     assert_eq!(numbers, (unread + 1..=unread + 102).collect::<Vec<_>>());
@@ -423,18 +270,13 @@ fn a_receiver_leaves_many_full_lanes() {
     assert_eq!(of(0, 100), [0, 1]);
     assert_eq!(of(100, 200), (100..200).collect::<Vec<_>>());
 
-    let kicks = parts::pass_requests(engine);
     for lane in &mut lanes {
         assert!(matches!(lane.try_send(drops.value()), Err(TrySendError::Closed(_))));
     }
-    assert_eq!(parts::pass_requests(engine), kicks);
     assert!(out.try_send(to_leaves, drops.value()).is_err_and(|error| error.is_closed()));
     assert_eq!(drops.count(), LANES * 5 + 2);
-    let before = by_hand.passes();
     drop(lanes);
     engine.run_until_idle();
-    // Each pass applies 256 changes.
-    assert!(by_hand.passes() - before <= 2 + LANES as u64 / 256 + 1);
     assert_eq!(by_hand.clock(), unread + 102);
 }
 

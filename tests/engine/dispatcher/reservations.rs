@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use mainspring::{Engine, Event, Receiver, Sender, parts};
 
-use crate::driver::isolation::used_channel;
+use crate::support::channels::used_channel;
 use crate::support::seq;
 
 /// Sweeps as a receiver of another channel does, and returns the clock after that.

@@ -12,6 +12,7 @@ use std::time::Duration;
 use mainspring::{Engine, Event, Merge, Notice, Receiver, RecvTimeoutError, Sender, parts};
 use parking_lot::Mutex;
 
+use crate::support::channels::used_channel;
 use crate::support::executors::{block_on, counter, poll_until_asleep};
 use crate::support::{by_hand, repeats, seq, to_the_end};
 
@@ -22,14 +23,6 @@ impl Wake for WakeUps {
     fn wake(self: Arc<Self>) {
         self.0.fetch_add(1, SeqCst);
     }
-}
-
-/// A channel whose first message was received. So its next message needs a pass.
-pub(crate) fn used_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
-    let (mut tx, mut rx) = engine.channel();
-    tx.send(0).unwrap();
-    rx.recv().unwrap();
-    (tx, rx)
 }
 
 /// Runs a test with a [used channel](used_channel), and with one whose receiver has parked. Only a task of the second

@@ -1,6 +1,7 @@
 //! A `Sender` never holds its shard: it posts its join and its end, and reserves its own numbers.
 //!
-//! `tests/suspended` has the promise that follows from that.
+//! `tests/suspended` has the promise that follows from that. So a pass in these tests is no mere cost: a sender that is
+//! suspended in a pass would stop the other senders.
 
 use std::sync::Arc;
 use std::task::Waker;
@@ -11,7 +12,7 @@ use mainspring::parts::{self, BareReservation, ClockCell};
 use mainspring::{Drive, Engine, Event, Notice, Receiver, Seq, TryRecvError};
 use parking_lot::Mutex;
 
-use crate::driver::isolation::used_channel;
+use crate::support::channels::used_channel;
 use crate::support::executors::{Hooked, counter, poll_until_asleep};
 use crate::support::seq;
 
@@ -29,14 +30,12 @@ fn received(rx: &mut Receiver<u64>) -> Vec<(Seq, u64)> {
 }
 
 #[test]
-fn a_clone_that_never_sends_runs_no_pass_and_leaves_none_to_run() {
+fn a_clone_that_never_sends_leaves_no_lane() {
     let engine = Engine::new();
     let (tx, mut rx) = used_channel(&engine);
     assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
-    let passes = parts::shard_passes(&rx.address());
-    (0..1_000).for_each(|_| drop(tx.clone()));
+    without_pass(&rx, || (0..1_000).for_each(|_| drop(tx.clone())));
     assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
-    assert_eq!(parts::shard_passes(&rx.address()), passes);
     assert_eq!(engine.stats().receivers[0].lanes.len(), 1);
 }
 

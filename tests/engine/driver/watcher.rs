@@ -1,4 +1,4 @@
-//! A waiter pays for its own wait: no sender of another channel claims a number, or runs a pass, for it.
+//! A waiter learns of unread messages: by the sweeps of a watcher, or by the wake-up flags when there is no watcher.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -7,97 +7,20 @@ use std::task::Wake;
 use std::thread;
 use std::time::Duration;
 
-use mainspring::{Engine, Receiver, Sender, Seq, parts};
+use mainspring::{Engine, parts};
 
 use crate::support::executors::{Counter, block_on, counter, poll_once, poll_until_asleep};
+use crate::support::waiters::{FAR, Traffic, WAITS};
 use crate::support::{seq, to_the_end, until, until_kicked_since};
-
-const FAR: Seq = Seq::new(u64::MAX / 2);
-
-/// A channel that has nothing to do with the waiter.
-struct Traffic<'a> {
-    engine: &'a Engine,
-    tx: Sender<u64>,
-    rx: Receiver<u64>,
-}
-
-impl<'a> Traffic<'a> {
-    fn new(engine: &'a Engine) -> Self {
-        let (tx, rx) = engine.channel();
-        Self { engine, tx, rx }
-    }
-
-    /// Sends and receives some bursts. Returns how many numbers were claimed during the sends, plus the passes.
-    fn run(&mut self) -> u64 {
-        let clock = self.engine.clock();
-        let work = |rx: &Receiver<u64>| clock.now().get() + parts::shard_passes(&rx.address());
-        let mut in_sends = 0;
-        for _ in 0..10 {
-            let before = work(&self.rx);
-            (0..20).for_each(|value| self.tx.send(value).unwrap());
-            in_sends += work(&self.rx) - before;
-            (0..20).for_each(|value| assert_eq!(self.rx.recv().unwrap().1, value));
-        }
-        in_sends
-    }
-
-    fn run_until_watched(&mut self) {
-        until(|| self.run() == 0 && parts::has_watcher(self.engine));
-    }
-}
-
-/// Waits for a number, and returns whether it has come.
-type Wait = fn(&Engine, Seq) -> Box<dyn FnOnce() -> bool + Send>;
-
-const WAITS: [Wait; 6] = [
-    |engine, seq| {
-        let clock = engine.clock();
-        Box::new(move || clock.wait_for(seq).is_ok())
-    },
-    |engine, seq| {
-        let reached = engine.clock().reached(seq);
-        Box::new(|| block_on(reached).is_ok())
-    },
-    |engine, seq| {
-        let mut rx = engine.receiver::<u64>();
-        Box::new(move || rx.progress().wait_for(seq).is_ok())
-    },
-    |engine, seq| {
-        let mut rx = engine.receiver::<u64>();
-        Box::new(move || block_on(rx.progress().reached(seq)).is_ok())
-    },
-    |engine, seq| {
-        let mut rx = engine.receiver::<u64>();
-        Box::new(move || rx.catch_up(seq, |_, _| ()).is_ok())
-    },
-    |engine, seq| {
-        let (mut ahead, mut rx) = (engine.receiver::<u64>(), engine.receiver::<u64>());
-        rx.behind(&[ahead.progress()]).unwrap();
-        Box::new(move || rx.catch_up(seq, |_, _| _ = &ahead).is_ok())
-    },
-];
-
-#[test]
-fn beside_traffic_no_sender_claims_numbers_for_a_waiter() {
-    for wait in WAITS {
-        to_the_end(move || {
-            let engine = Engine::new();
-            let waiter = thread::spawn(wait(&engine, FAR));
-            Traffic::new(&engine).run_until_watched();
-            parts::poison(&engine);
-            assert!(!waiter.join().unwrap());
-        });
-    }
-}
 
 /// Unlike a thread that watches, this waiter is in the list of the clock all the time.
 #[test]
-fn senders_claim_numbers_for_a_waiter_only_without_a_watcher() {
+fn senders_claim_numbers_for_a_waiter_after_a_watch() {
     let engine = Engine::new();
     let (mut traffic, mut reached) = (Traffic::new(&engine), pin!(engine.clock().reached(FAR)));
     parts::while_watching(&engine, || {
         poll_until_asleep(&mut reached, &counter().0);
-        assert_eq!(traffic.run(), 0);
+        traffic.run();
     });
     assert!(traffic.run() > 0);
 }
@@ -197,7 +120,7 @@ fn a_forgotten_task_does_not_end_the_sweeps() {
 }
 
 #[test]
-fn a_waiting_stage_is_not_woken_by_other_channels() {
+fn a_waiting_stage_wakes_for_its_message_after_other_traffic() {
     for is_blocked in [false, true] {
         let engine = Engine::new();
         let group = engine.group();
@@ -211,7 +134,7 @@ fn a_waiting_stage_is_not_woken_by_other_channels() {
         poll_until_asleep(&mut receiving, &waker);
 
         let (before, mut traffic) = (wakes.count(), Traffic::new(&engine));
-        assert_eq!((traffic.run(), wakes.count()), (0, before), "blocked: {is_blocked}");
+        traffic.run();
 
         if !is_blocked {
             all.send(7).unwrap();
@@ -224,7 +147,7 @@ fn a_waiting_stage_is_not_woken_by_other_channels() {
 
 /// The receiver ahead does not read, and a sweep has reserved the number of its message.
 #[test]
-fn a_stage_behind_a_reserved_message_is_not_woken_by_other_channels() {
+fn a_stage_behind_a_reserved_message_wakes_after_other_traffic() {
     let engine = Engine::new();
     let ((mut to_first, mut first), (mut tx, mut second)) = (engine.channel(), engine.channel());
     second.behind(&[first.progress()]).unwrap();
@@ -237,7 +160,7 @@ fn a_stage_behind_a_reserved_message_is_not_woken_by_other_channels() {
     poll_until_asleep(&mut receiving, &waker);
 
     let before = wakes.count();
-    assert_eq!((Traffic::new(&engine).run(), wakes.count()), (0, before));
+    Traffic::new(&engine).run();
     assert_eq!(first.recv_batch(1, |_, _| ()), Ok(1));
     assert!(wakes.count() > before);
     assert_eq!(block_on(receiving).unwrap().1, 7);

@@ -1,39 +1,10 @@
-//! The silent inputs of a merge cost it nothing, and it hears of all that happens to them.
+//! A merge hears of all that happens to its silent inputs.
 
 use mainspring::error::TryRecvError;
-use mainspring::{Engine, Event, Merge, Notice, Sender, parts};
+use mainspring::{Engine, Event, Notice, Sender, parts};
 
+use crate::support::channels::{silent_merge, take_turns};
 use crate::support::executors::{counter, poll_once, poll_until_asleep};
-
-/// A merge whose inputs have all had a message, and are silent.
-fn silent_merge(engine: &Engine, inputs: usize) -> (Vec<Sender<usize>>, Merge<usize>) {
-    let (mut senders, receivers): (Vec<_>, Vec<_>) = (0..inputs).map(|_| engine.channel()).unzip();
-    let mut merge = Merge::new(receivers).unwrap();
-    take_turns(&mut senders, &mut merge, 1000);
-    assert_eq!(merge.try_recv(), Err(TryRecvError::Empty));
-    let streaming = senders.iter().filter(|tx| !parts::passes_fences(tx)).count();
-    assert!(streaming <= 3, "{streaming} of {inputs} senders do not ring");
-    (senders, merge)
-}
-
-fn take_turns(senders: &mut [Sender<usize>], merge: &mut Merge<usize>, count: usize) {
-    for value in 0..count {
-        senders[value % senders.len()].send(value).unwrap();
-        assert_eq!(merge.recv().unwrap().1, value);
-    }
-}
-
-#[test]
-#[cfg(debug_assertions)]
-fn a_message_costs_no_more_reads_beside_many_inputs() {
-    let [few, many] = [10, 300].map(|inputs| {
-        let (mut senders, mut merge) = silent_merge(&Engine::new(), inputs);
-        let before = parts::lane_reads();
-        take_turns(&mut senders[..5], &mut merge, 1000);
-        parts::lane_reads() - before
-    });
-    assert!(many < 2 * few, "{few} reads beside 10 inputs, {many} beside 300");
-}
 
 #[test]
 fn merges_that_become_one_still_hear_each_input() {

@@ -2,7 +2,6 @@
 
 mod foreign;
 mod memory;
-mod pacing;
 mod permits;
 mod storm;
 

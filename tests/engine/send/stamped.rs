@@ -1,29 +1,25 @@
-//! `send_stamped` needs no pass, and its receiver gets the numbers that the sender was told.
+//! A receiver gets the numbers that `send_stamped` has told the sender.
 
 use std::task::Waker;
 use std::thread;
 
 use mainspring::{Engine, Merge, Seq};
 
-use crate::driver::isolation::used_channel;
+use crate::support::channels::used_channel;
 use crate::support::executors::{block_on, poll_once};
 use crate::support::{repeats, to_the_end};
 
 #[test]
-fn single_messages_take_no_pass() {
+fn a_merge_gets_single_messages_with_the_numbers_that_their_senders_were_told() {
     let engine = Engine::new();
     let (mut plain, first) = used_channel(&engine);
     let (shared, second) = used_channel(&engine);
     let shared = shared.into_shared();
     let mut merge = Merge::new([first, second]).unwrap();
-
-    let before = engine.stats().passes;
     for value in 0..1000 {
         assert_eq!(Ok((plain.send_stamped(value).unwrap(), value)), merge.recv());
         assert_eq!(Ok((shared.send_stamped(value).unwrap(), value)), merge.try_recv());
     }
-    // A receiver whose lane has its wake-up flag runs a pass with each sweep.
-    assert!(engine.stats().passes - before <= 2000 / 256);
 }
 
 /// The step that hands out the reservation leaves the plain message without a number.

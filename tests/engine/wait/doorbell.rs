@@ -1,104 +1,15 @@
-//! Senders that ring their receiver's doorbell: a silent lane costs nothing, and a send does no work for others.
+//! Senders that ring their receiver's doorbell: it finds each message, in its turn, and wakes for it.
 
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use mainspring::{
-    Engine, Event, Merge, Notice, Receiver, RecvError, Sender, Seq, TryRecvError, parts,
-};
+use mainspring::{Engine, Event, Merge, Notice, RecvError, Sender, Seq, TryRecvError};
 
+use crate::support::channels::{pass_on, small_engine, used_senders};
 use crate::support::executors::{counter, poll_once, poll_until_asleep};
 
-fn small_engine() -> Engine {
-    Engine::builder().capacity(4).inbox(4).build().unwrap()
-}
-
-fn pass_on(tx: &mut Sender<u64>, rx: &mut Receiver<u64>, value: u64) {
-    tx.send(value).unwrap();
-    assert_eq!(rx.try_recv().map(|(_, value)| value), Ok(value));
-}
-
-/// Makes senders that have each sent a message.
-fn used_senders(engine: &Engine, rx: &mut Receiver<u64>, count: usize) -> Vec<Sender<u64>> {
-    let mut senders: Vec<_> = (0..count).map(|_| engine.sender(&rx.address()).unwrap()).collect();
-    senders.iter_mut().for_each(|tx| pass_on(tx, rx, 0));
-    senders
-}
-
-#[cfg(debug_assertions)]
-mod reads {
-    use super::*;
-
-    const MESSAGES: usize = 20_000;
-
-    /// Returns how many tails are read for a message and the empty poll after it, once the engine has settled: most
-    /// often, and on average.
-    fn reads_per_message(tx: &mut Sender<u64>, rx: &mut Receiver<u64>) -> (u64, f64) {
-        let count_reads = |value| {
-            let before = parts::lane_reads();
-            pass_on(tx, rx, value);
-            assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
-            parts::lane_reads() - before
-        };
-        let mut reads =
-            Vec::from_iter((0..3 * MESSAGES as u64).map(count_reads)).split_off(2 * MESSAGES);
-        reads.sort_unstable();
-        (reads[MESSAGES * 98 / 100], reads.iter().sum::<u64>() as f64 / MESSAGES as f64)
-    }
-
-    /// The averages include the sweeps, which read a few tails of any lanes.
-    #[track_caller]
-    fn assert_same_reads(with: impl Fn(usize) -> (u64, f64)) {
-        let (few, many) = (with(10), with(10_000));
-        let is_same = few.0 >= 1 && many.0 == few.0 && many.1 < few.1 + 0.1;
-        assert!(is_same, "{few:?} reads with 10, and {many:?} with 10,000");
-    }
-
-    #[test]
-    fn silent_channels_cost_a_message_no_reads() {
-        for has_waiter in [false, true] {
-            assert_same_reads(|count| {
-                let engine = small_engine();
-                let mut channels: Vec<_> = (0..=count).map(|_| engine.channel()).collect();
-                channels.iter_mut().for_each(|(tx, rx)| pass_on(tx, rx, 0));
-                let clock = engine.clock();
-                let mut waiting = Box::pin(clock.reached(Seq::new(u64::MAX / 2)));
-                if has_waiter {
-                    poll_until_asleep(&mut waiting, Waker::noop());
-                }
-                let (tx, rx) = &mut channels[0];
-                reads_per_message(tx, rx)
-            });
-        }
-    }
-
-    #[test]
-    fn silent_lanes_cost_a_message_no_reads() {
-        assert_same_reads(|count| {
-            let engine = small_engine();
-            let mut rx = engine.receiver();
-            let mut senders = used_senders(&engine, &mut rx, count + 1);
-            reads_per_message(&mut senders[count], &mut rx)
-        });
-    }
-}
-
 #[test]
-fn a_poll_finds_each_of_many_lanes_without_a_pass() {
-    let engine = small_engine();
-    let mut rx = engine.receiver();
-    let mut senders = used_senders(&engine, &mut rx, 200);
-    let passes = parts::passes(&engine).unwrap();
-    for value in 0..2_000 {
-        pass_on(&mut senders[value as usize * 7 % 200], &mut rx, value);
-        assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
-    }
-    let passes = parts::passes(&engine).unwrap() - passes;
-    assert!(passes < 2_000 / 20, "{passes} passes");
-}
-
-#[test]
-fn lanes_that_have_streamed_ring_again_for_a_receiver_that_only_polls() {
+fn a_poll_finds_the_lanes_that_have_streamed_and_become_silent() {
     let engine = small_engine();
     let mut rx = engine.receiver();
     let mut senders = used_senders(&engine, &mut rx, 12);
@@ -106,10 +17,7 @@ fn lanes_that_have_streamed_ring_again_for_a_receiver_that_only_polls() {
         senders.iter_mut().for_each(|tx| tx.send(value).unwrap());
         assert_eq!(rx.try_recv_batch(12, |_, _| ()), Ok(12));
     }
-    assert!(!senders.iter().any(parts::passes_fences));
-
     assert!((0..2_000).all(|_| rx.try_recv() == Err(TryRecvError::Empty)));
-    assert!(senders.iter().all(parts::passes_fences));
     senders.iter_mut().for_each(|tx| pass_on(tx, &mut rx, 1));
 }
 
@@ -140,7 +48,7 @@ fn a_batch_has_the_messages_of_all_lanes_that_have_rung() {
 }
 
 #[test]
-fn a_send_wakes_its_receiver_and_runs_no_pass() {
+fn a_send_wakes_its_receiver() {
     let engine = small_engine();
     let mut rx = engine.receiver();
     let mut senders = used_senders(&engine, &mut rx, 100);
@@ -148,9 +56,9 @@ fn a_send_wakes_its_receiver_and_runs_no_pass() {
     for value in 0..1_000 {
         let mut receiving = rx.recv_async();
         poll_until_asleep(&mut receiving, &waker);
-        let before = (parts::passes(&engine), wakes.count());
+        let before = wakes.count();
         senders[value % 100].send(value as u64).unwrap();
-        assert_eq!((parts::passes(&engine), wakes.count()), (before.0, before.1 + 1));
+        assert_eq!(wakes.count(), before + 1);
         assert!(
             matches!(poll_once(&mut receiving, &waker), Poll::Ready(Ok((_, it))) if it == value as u64)
         );
@@ -158,7 +66,7 @@ fn a_send_wakes_its_receiver_and_runs_no_pass() {
 }
 
 #[test]
-fn a_first_message_wakes_its_receiver_and_runs_no_pass() {
+fn a_first_message_wakes_its_receiver() {
     let engine = small_engine();
     let mut rx = engine.receiver();
     let mut senders: Vec<_> = (0..100).map(|_| engine.sender(&rx.address()).unwrap()).collect();
@@ -166,9 +74,9 @@ fn a_first_message_wakes_its_receiver_and_runs_no_pass() {
     for (value, tx) in (0_u64..).zip(&mut senders) {
         let mut receiving = rx.recv_async();
         poll_until_asleep(&mut receiving, &waker);
-        let before = (parts::passes(&engine), wakes.count());
+        let before = wakes.count();
         tx.send(value).unwrap();
-        assert_eq!((parts::passes(&engine), wakes.count()), (before.0, before.1 + 1));
+        assert_eq!(wakes.count(), before + 1);
         assert_eq!(
             poll_once(&mut receiving, &waker),
             Poll::Ready(Ok((Seq::new(value + 1), value)))
@@ -234,7 +142,7 @@ fn a_notice_comes_before_a_single_message_of_any_lane() {
 }
 
 #[test]
-fn a_send_wakes_a_merge_and_runs_no_pass() {
+fn a_send_wakes_a_merge() {
     let engine = small_engine();
     let mut receivers = [engine.receiver(), engine.receiver()];
     let mut senders = receivers.each_mut().map(|rx| used_senders(&engine, rx, 1).remove(0));
@@ -243,9 +151,9 @@ fn a_send_wakes_a_merge_and_runs_no_pass() {
     for value in 0..10 {
         let mut receiving = merge.recv_async();
         poll_until_asleep(&mut receiving, &waker);
-        let before = (parts::passes(&engine), wakes.count());
+        let before = wakes.count();
         senders[value % 2].send(value as u64).unwrap();
-        assert_eq!((parts::passes(&engine), wakes.count()), (before.0, before.1 + 1));
+        assert_eq!(wakes.count(), before + 1);
         assert!(
             matches!(poll_once(&mut receiving, &waker), Poll::Ready(Ok((_, it))) if it == value as u64)
         );

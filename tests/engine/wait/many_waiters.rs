@@ -1,27 +1,12 @@
 //! Many tasks wait for the same thing. Some of them give up, and each of the others is woken once.
 
-use std::pin::Pin;
 use std::task::Waker;
 use std::time::Duration;
 
-use mainspring::{Drive, Engine, parts};
+use mainspring::{Drive, Engine};
 
 use crate::support::executors::{block_on, counter, poll_until_asleep};
-
-const WAITERS: usize = 300;
-
-/// Parks the futures, and drops two of each three, in a random order. Returns the others with their indices.
-fn park_and_thin_out<F: Future>(
-    futures: impl Iterator<Item = F>,
-    waker: &Waker,
-) -> Vec<(usize, Pin<Box<F>>)> {
-    let mut parked = Vec::from_iter(futures.map(Box::pin).enumerate());
-    parked.iter_mut().for_each(|(_, future)| poll_until_asleep(future, waker));
-    fastrand::Rng::with_seed(85).shuffle(&mut parked);
-    parked.truncate(WAITERS / 3);
-    parked.sort_by_key(|(index, _)| *index);
-    parked
-}
+use crate::support::waiters::{WAITERS, park_and_thin_out};
 
 #[test]
 fn one_step_wakes_all_members() {
@@ -31,14 +16,13 @@ fn one_step_wakes_all_members() {
     let (waker, woken) = counter();
     let parked = park_and_thin_out(members.iter_mut().map(|it| it.recv_async()), &waker);
 
-    let (passes, wake_ups, yields) = (engine.stats().passes, woken.count(), parts::yields());
+    let wake_ups = woken.count();
     speaker.send(7).unwrap();
     assert_eq!(woken.count() - wake_ups, parked.len());
-    assert_eq!((engine.stats().passes, parts::yields()), (passes, yields));
 }
 
 #[test]
-fn an_outbox_wakes_a_target_without_a_pass_and_sweeps_now_and_then() {
+fn an_outbox_wakes_a_target_and_sweeps_now_and_then() {
     let engine = Engine::new();
     let (mut out, mut rx) = (engine.outbox(), engine.receiver());
     let target = out.add(&rx.address()).unwrap();
@@ -46,7 +30,6 @@ fn an_outbox_wakes_a_target_without_a_pass_and_sweeps_now_and_then() {
     unread.send(0).unwrap();
     let (waker, woken) = counter();
 
-    let passes = engine.stats().passes;
     for value in 0..200 {
         let mut receiving = rx.recv_async();
         poll_until_asleep(&mut receiving, &waker);
@@ -55,20 +38,18 @@ fn an_outbox_wakes_a_target_without_a_pass_and_sweeps_now_and_then() {
         assert_eq!(woken.count(), before + 1);
         assert_eq!(block_on(receiving).unwrap().1, value);
     }
-    assert_eq!(engine.stats().passes, passes + 1, "only the first message needs one");
     assert_eq!(engine.clock().now().get(), 201);
 }
 
 #[test]
-fn a_state_and_a_close_wake_all_readers_without_a_pass_of_theirs() {
+fn a_state_and_a_close_wake_all_readers() {
     let engine = Engine::new();
     let slot = engine.slot();
     let mut readers = vec![slot.latest(); WAITERS];
     for closes in [false, true] {
         readers.iter_mut().for_each(|reader| _ = reader.read());
-        let (passes, (waker, woken)) = (engine.stats().passes, counter());
+        let (waker, woken) = counter();
         let parked = park_and_thin_out(readers.iter_mut().map(|it| it.changed()), &waker);
-        assert_eq!(engine.stats().passes, passes);
 
         let before = woken.count();
         if closes {

@@ -7,18 +7,15 @@ use std::thread;
 use std::time::Duration;
 
 use mainspring::{
-    BuildError, Drive, Engine, Idle, Receiver, RecvError, RecvTimeoutError, SendTimeoutError,
-    Sender, TryRecvError, parts,
+    BuildError, Drive, Engine, Idle, RecvError, RecvTimeoutError, SendTimeoutError, TryRecvError,
+    parts,
 };
 
+use crate::support::channels::spinning;
 use crate::support::executors::{counter, poll_once, poll_until_asleep};
 use crate::support::{seq, to_the_end};
 
 const MOMENT: Duration = Duration::from_millis(1);
-
-fn spinning(engine: &Engine, capacity: usize) -> (Sender<u64>, Receiver<u64>) {
-    engine.options().capacity(capacity).spin().channel().unwrap()
-}
 
 #[test]
 fn only_the_default_drive_can_spin_and_each_can_prefault() {
@@ -98,21 +95,6 @@ fn a_try_finds_what_was_sent_while_another_thread_holds_the_shard() {
         });
         assert_eq!(receiver.join().unwrap(), Ok((seq(1), 1)));
     });
-}
-
-#[test]
-fn a_spinning_end_sweeps_no_other_channel() {
-    let engine = Engine::new();
-    let ((mut tx, mut rx), (mut other, _unread)) = (spinning(&engine, 64), engine.channel());
-    other.send(0_u8).unwrap();
-    for round in 0..2_000 {
-        let count = if round % 3 == 0 { 20 } else { 1 };
-        tx.send_batch(0..count).unwrap();
-        (0..count).for_each(|value| assert_eq!(rx.recv().unwrap().1, value));
-    }
-    assert_eq!(rx.try_recv_event(), Err(TryRecvError::Empty));
-    assert!((0..2_000).all(|_| rx.try_recv() == Err(TryRecvError::Empty)));
-    assert_eq!(engine.clock().now(), seq(667 * 20 + 1_333));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A parked wait learns of each change of what it waits for, and its waker runs while no lock is held.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
 use mainspring::{Drive, Engine, Group, Idle, Merge, Receiver, TryRecvError, parts};
@@ -150,5 +150,31 @@ fn a_try_finds_the_message_behind_the_end_of_a_lane() {
         stays.send(2).unwrap();
         let found = if round % 2 == 0 { rx.try_recv() } else { Merge::from(rx).try_recv() };
         assert_eq!(found.map(|(_, n)| n), Ok(2));
+    }
+}
+
+/// Each wake-up without a free slot would be followed by a park, which asks all members for fences.
+#[test]
+fn only_the_slowest_member_wakes_a_broadcaster() {
+    let reads: [fn(&mut Receiver<u64>); 3] = [
+        |member| _ = member.recv().unwrap(),
+        |member| drop(member.recv_ref().unwrap()),
+        |member| _ = member.recv_batch(2, |_, _| {}).unwrap(),
+    ];
+    for read in reads {
+        let group = Engine::builder().capacity(8).build().unwrap().group();
+        let (mut fast, mut slow) = (group.subscribe(), group.subscribe());
+        let mut all = group.broadcaster();
+        all.send_batch(0..8).unwrap();
+        read(&mut fast);
+
+        let ((waker, wakes), mut sending) = (counter(), pin!(all.send_async(8)));
+        poll_until_asleep(&mut sending, &waker);
+        let before = wakes.count();
+        read(&mut fast);
+        assert_eq!(wakes.count(), before);
+        read(&mut slow);
+        assert_eq!(wakes.count(), before + 1);
+        assert!(poll_once(&mut sending, &waker).is_ready());
     }
 }

@@ -287,32 +287,6 @@ fn a_clone_joins_while_a_pass_finds_the_original_ended() {
     });
 }
 
-/// Goal: a parked receiver costs other channels nothing; a global count of parked threads made every send ten times
-/// slower. Method: one receiver is parked; the passes that 10,000 messages of another channel request are counted.
-#[test]
-fn a_parked_receiver_costs_a_busy_pair_no_extra_pass() {
-    to_the_end(|| {
-        let engine = Engine::new();
-        let (mut wake, mut sleeper) = engine.channel::<u32>();
-        let (mut tx, mut rx) = engine.channel::<u32>();
-        // It has had a message, so it has set the flag of that lane.
-        wake.send(0).unwrap();
-        sleeper.recv().unwrap();
-        let before = parts::pass_requests(&engine);
-        let asleep = thread::spawn(move || sleeper.recv().unwrap());
-        until_kicked_since(&engine, before);
-        let before = parts::pass_requests(&engine);
-        for n in 0..10_000 {
-            tx.send(n).unwrap();
-            assert_eq!(rx.recv().unwrap().1, n);
-        }
-        let kicks = parts::pass_requests(&engine) - before;
-        assert!(kicks <= 8, "{kicks} kicks");
-        wake.send(1).unwrap();
-        assert_eq!(asleep.join().unwrap().1, 1);
-    });
-}
-
 /// Goal: a later lane gets the index of an earlier one at their receiver only when nothing names the earlier one any
 /// more. Method: thousands of senders come and go, some without a message, some into the overflow queue; the whole set
 /// is there.

@@ -6,7 +6,9 @@
 
 use mainspring::{Receiver, Sender, TryRecvError, TrySendError};
 
-use super::{ByHand, take};
+use super::take;
+use crate::support::ByHand;
+use crate::support::channels::come_and_go;
 
 /// Passes after which every silent lane is idle: twice 64, and the few between.
 const SILENCE: u64 = 200;
@@ -306,25 +308,8 @@ fn thousands_come_and_go_at_a_receiver_that_does_not_read() {
         let by_hand = ByHand::new(inbox, 2);
         let engine = &by_hand.engine;
         let mut rx = engine.receiver();
-        let (mut waiting, mut said) = (Vec::new(), 0);
-        for nth in 0..4000_u64 {
-            let mut tx = engine.sender(&rx.address()).unwrap();
-            for half in 0..nth % 3 {
-                tx.send(2 * nth + half).unwrap();
-                said += 1;
-            }
-            match nth % 5 {
-                0 => engine.run_until_idle(),
-                1 => waiting.push(tx),
-                2 if waiting.len() > 500 => drop(waiting.swap_remove(nth as usize % 500)),
-                _ => {}
-            }
-        }
-        engine.run_until_idle();
-        let mut last = by_hand.passes();
+        let (mut waiting, said) = come_and_go(engine, &rx);
         be_silent(&by_hand, SILENCE);
-        last += SILENCE;
-        assert_eq!(by_hand.passes(), last);
         assert_eq!(rx.len(), said);
         let mut came = Vec::new();
         for nth in 0.. {

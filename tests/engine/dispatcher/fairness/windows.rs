@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use fastrand::Rng;
 use mainspring::{Outbox, Receiver, Sender, Target, TryRecvError, TrySendError};
 
-use super::ByHand;
+use crate::support::ByHand;
 
 /// A receiver, and the messages on their way to it.
 struct End {

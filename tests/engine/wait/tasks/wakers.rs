@@ -1,20 +1,20 @@
 //! Wakers that use the engine: they drive, send, join and drop ends, also when they are dropped; or they panic.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
-use std::task::{Poll, Wake, Waker};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::task::{Poll, Waker};
 use std::thread;
 
-use mainspring::{Clock, Drive, Engine, Event, Receiver, Sender, Seq, WaitError, parts};
+use mainspring::{Drive, Engine, Event, Receiver, Sender, Seq, WaitError, parts};
 use parking_lot::Mutex;
 use smol::stream::StreamExt;
 
 use crate::support::executors::{
     Act, ActiveWaker, Counter, Hooked, Runtime, counter, job, poll_once, poll_until_asleep,
 };
-use crate::support::{TILL_ASLEEP, repeats, to_the_end, until};
+use crate::support::waiters::{RESTLESS, Restless};
+use crate::support::{ByHand, TILL_ASLEEP, repeats, to_the_end, until};
 
 /// Everything that a waker can use.
 struct Ends {
@@ -244,61 +244,24 @@ fn a_waker_that_polls_in_place_answers_at_once() {
     });
 }
 
-type Wait = Pin<Box<dyn Future<Output = Result<Seq, WaitError>> + Send>>;
-
-/// Each time that the clock has moved: sends, and waits for its next move.
-struct Restless {
-    clock: Clock,
-    tx: Mutex<(Sender<u64>, u64)>,
-    wait: Mutex<Option<Wait>>,
-}
-
-const RESTLESS: u64 = 1000;
-
-impl Wake for Restless {
-    fn wake(self: Arc<Self>) {
-        let (tx, sent) = &mut *self.tx.lock();
-        if *sent == RESTLESS {
-            return;
-        }
-        *sent += 1;
-        tx.send(*sent).unwrap();
-        let mut wait = Box::pin(self.clock.reached(Seq::new(*sent)));
-        assert!(poll_once(&mut wait, &Waker::from(self.clone())).is_pending());
-        // The wait that it replaces is over.
-        drop(self.wait.lock().replace(wait));
-    }
-}
-
-/// Goal: tasks that wait for a far number do not keep a sending thread in passes. Method: one task waits for the end of
-/// time; another's waker sends whenever a pass has woken it, so that there is always a message to be numbered. Each
-/// pass by hand ends after some rounds, and the next message requests a pass, so nothing is left.
+/// Goal: a waker that always has a new message leaves none without a number. Method: one task waits for the end of
+/// time; another's waker sends whenever a pass has woken it. Each pass by hand ends after some rounds, and the next
+/// message requests a pass.
 #[test]
-fn a_wait_for_a_far_number_does_not_keep_passes_running() {
-    let kicks = Arc::new(AtomicUsize::new(0));
-    let counted = kicks.clone();
-    let drive = Drive::manual(move || {
-        counted.fetch_add(1, SeqCst);
-    });
-    let engine = Engine::builder().capacity(1024).inbox(1024).drive(drive).build().unwrap();
-    let (tx, rx) = engine.channel::<u64>();
-    let clock = engine.clock();
-    let mut far = clock.reached(Seq::MAX);
-    let (waker, _) = counter();
-    assert!(poll_once(&mut far, &waker).is_pending());
+fn a_waker_that_keeps_sending_requests_the_next_pass() {
+    let by_hand = ByHand::new(1024, 1024);
+    let (tx, rx) = by_hand.engine.channel();
+    let mut far = by_hand.engine.clock().reached(Seq::MAX);
+    assert!(poll_once(&mut far, &counter().0).is_pending());
 
-    let passes = || parts::passes(&engine).expect("no other thread uses the engine");
-    let restless =
-        Restless { clock: engine.clock(), tx: Mutex::new((tx, 0)), wait: Mutex::default() };
-    let restless = Arc::new(restless);
-    restless.clone().wake();
-    while clock.now().get() < RESTLESS {
-        let (before, heard) = (passes(), kicks.swap(0, SeqCst));
-        assert!(heard > 0, "{} was sent, and no pass was requested", clock.now());
-        engine.pass();
-        assert!(passes() - before < 20, "{} in a row", passes() - before);
+    let restless = Restless::start(&by_hand.engine, tx);
+    let mut heard = 0;
+    while by_hand.clock() < RESTLESS {
+        assert!(by_hand.hooks() > heard, "{} was sent, and no pass was requested", by_hand.clock());
+        heard = by_hand.hooks();
+        by_hand.engine.pass();
     }
-    drop(restless.wait.lock().take());
+    restless.stop();
     assert_eq!(rx.len() as u64, RESTLESS);
 }
 

@@ -67,8 +67,8 @@ mod tests {
     fn a_test_keeps_its_module_and_those_that_it_uses() {
         let [engine, loom] = &PROGRAMS;
         assert_eq!(
-            modules_for(engine, "dispatcher::reservations::any"),
-            ["support", "dispatcher::reservations", "driver::isolation"]
+            modules_for(engine, "lane::inbox::any"),
+            ["support", "lane::inbox", "send::groups"]
         );
         assert!(modules_for(engine, "loom::o1_dense").is_empty());
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use mainspring::{Engine, Merge, parts};
 
-use crate::driver::isolation::used_channel;
+use crate::support::channels::used_channel;
 use crate::support::{seq, to_the_end, until_kicked_since};
 
 /// Longer than a thread polls.

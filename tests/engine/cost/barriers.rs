@@ -1,11 +1,12 @@
 //! No frequent wait passes a heavy barrier, which would interrupt each core of the process.
 //!
-//! In each test, one thread parks a task, does what wakes it, and completes it, again and again.
+//! In most tests, one thread parks a task, does what wakes it, and completes it, again and again.
 
 use std::pin::pin;
 
-use mainspring::{Drive, Engine, Event, Merge, Receiver, Seq, parts};
+use mainspring::{Drive, Engine, Event, Merge, Seq, parts};
 
+use crate::support::channels::read_all;
 use crate::support::executors::{counter, poll_once, poll_until_asleep};
 
 /// Parks a future, and checks that `end_wait` wakes it and makes it ready.
@@ -91,32 +92,6 @@ fn a_wait_for_free_slots_passes_none() {
     });
 }
 
-/// Each wake-up without a free slot would be followed by a park, which asks all members for fences.
-#[test]
-fn only_the_slowest_member_wakes_a_broadcaster() {
-    let reads: [fn(&mut Receiver<u64>); 3] = [
-        |member| _ = member.recv().unwrap(),
-        |member| drop(member.recv_ref().unwrap()),
-        |member| _ = member.recv_batch(2, |_, _| {}).unwrap(),
-    ];
-    for read in reads {
-        let group = Engine::builder().capacity(8).build().unwrap().group();
-        let (mut fast, mut slow) = (group.subscribe(), group.subscribe());
-        let mut all = group.broadcaster();
-        all.send_batch(0..8).unwrap();
-        read(&mut fast);
-
-        let ((waker, wakes), mut sending) = (counter(), pin!(all.send_async(8)));
-        poll_until_asleep(&mut sending, &waker);
-        let before = wakes.count();
-        read(&mut fast);
-        assert_eq!(wakes.count(), before);
-        read(&mut slow);
-        assert_eq!(wakes.count(), before + 1);
-        assert!(poll_once(&mut sending, &waker).is_ready());
-    }
-}
-
 #[test]
 fn a_wait_for_a_pass_passes_none() {
     let engine = Engine::builder().capacity(1).drive(Drive::manual(|| {})).build().unwrap();
@@ -189,4 +164,16 @@ fn a_member_that_is_dropped_passes_none() {
     let mut members = Vec::from_iter((0..700).map(|_| group.subscribe()));
     tx.send(0).unwrap();
     assert_no_heavy_barrier(|| drop(members.pop().unwrap()));
+}
+
+#[test]
+fn joins_pass_no_heavy_barrier_beside_eager_lanes() {
+    let mut feed = Engine::new().group().broadcaster();
+    let before = parts::heavy_barriers();
+    for line in 0..100 {
+        let mut member = feed.group().subscribe();
+        feed.send(line).unwrap();
+        assert_eq!(read_all(&mut member), [line]);
+    }
+    assert_eq!(parts::heavy_barriers(), before);
 }
