@@ -5,3 +5,4 @@
 //! sanitizers, whose code cannot be stepped.
 
 mod peaks;
+mod waiters;

@@ -59,9 +59,10 @@ pub(crate) enum Suite {
 }
 
 /// The suites that a test's name begins with.
-const NAMED_SUITES: [(&str, Suite); 9] = [
+const NAMED_SUITES: [(&str, Suite); 10] = [
     ("loom", Suite::Loom),
     ("histories", Suite::Histories),
+    ("suspended", Suite::Layer("suspended", "")),
     ("supervise", Suite::Layer("supervise", "")),
     ("journal", Suite::Layer("journal", "journal")),
     ("standby", Suite::Layer("standby", "jetstream")),
@@ -187,7 +188,7 @@ impl Test {
     /// The layer that its program tests.
     fn layer(&self) -> &'static str {
         match self.program() {
-            "loom" => "engine",
+            "loom" | "suspended" => "engine",
             "histories" => "node",
             "standby" => "journal",
             "tree" => "object",
