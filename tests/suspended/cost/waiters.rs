@@ -242,6 +242,17 @@ fn a_sender_searches_no_waiters() {
 }
 
 #[test]
+fn a_broadcaster_at_a_full_lane_searches_no_waiters() {
+    assert_no_search(|engine, count| {
+        let group = engine.group();
+        let (_member, mut speakers) = (group.subscribe(), vec![group.broadcaster(); count]);
+        speakers.iter_mut().for_each(|all| all.send(0_u8).unwrap());
+        engine.run_until_idle();
+        costs(&mut speakers, |all| all.send_async(0))
+    });
+}
+
+#[test]
 fn a_wait_for_no_members_searches_no_waiters() {
     assert_no_search(|engine, count| {
         let group = engine.group();
