@@ -145,19 +145,19 @@ impl GroupBacklog {
 
 impl State {
     fn calls_of(&self, member: usize) -> impl Iterator<Item = &Call> {
-        let first = self.calls.partition_point(|call| call.member < member);
+        let first = Call { member, index: 0, lane: 0 };
         self.calls.range(first..).take_while(move |call| call.member == member)
     }
 
     fn add_call(&mut self, call: Call) {
         self.lanes[call.lane].call = Some(call);
-        self.calls.insert(self.calls.partition_point(|other| *other < call), call);
+        self.calls.insert(call);
         self.set_call_at(call.member);
     }
 
     pub(super) fn cancel_call(&mut self, lane: usize) {
         if let Some(call) = self.lanes[lane].call.take() {
-            self.calls.remove(self.calls.partition_point(|other| *other < call));
+            self.calls.remove(&call);
             self.set_call_at(call.member);
         }
     }

@@ -49,7 +49,7 @@ pub(crate) use lanes::{GroupLane, LaneSource, Readers};
 pub(crate) use released::Released;
 pub(crate) use reports::LaneView;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use super::inbox::{Inbox, InboxWriter};
@@ -130,8 +130,8 @@ struct State {
     streams: Vec<usize>,
     /// The last serial number that a stream, a lane or an expiry has got.
     serial: u64,
-    /// Sorted.
-    calls: VecDeque<Call>,
+    /// The waits of lanes for members, by member and index. A tree, since thousands of lanes can wait (W15).
+    calls: BTreeSet<Call>,
     /// How many lanes the dispatcher has not released. Until that is 0, the group is a source of its members.
     open_lanes: usize,
     /// How many of these still have their writers, and how many of those are no outboxes.
