@@ -100,28 +100,37 @@ pub(super) fn slow_receiver<C: FanIn, T: Message>(load: &Load) -> Figures {
 
 /// Eight senders beside 9,992 idle lanes: two more to their receiver, and ten to each of 999 others. In the last
 /// setting, all of them lead to their receiver.
+///
+/// Each idle lane has had one message, since a sender joins the dispatcher only with its first.
 pub(super) fn thousand_lanes<C: FanIn, T: Message>(load: &Load) -> Figures {
     const BUSY: usize = 8;
     const RECEIVERS: usize = 1_000;
     const LANES_EACH: usize = 10;
 
     let contender = C::open(load)?;
-    let (address, receiver) = contender.receiver::<T>(load)?;
+    let idle_sender = |address: &C::Address<T>, receiver: &mut C::Receiver<T>| {
+        let mut sender = contender.sender(address)?;
+        sender.send(T::of(flow::WARM_UP))?;
+        receiver.recv()?;
+        Ok::<_, Failure>(sender)
+    };
+
+    let (address, mut receiver) = contender.receiver::<T>(load)?;
     let (mut lanes, mut others) = (Vec::new(), Vec::new());
     if load.setting == 1 {
         for _ in BUSY..LANES_EACH {
-            lanes.push(contender.sender(&address)?);
+            lanes.push(idle_sender(&address, &mut receiver)?);
         }
         for _ in 1..RECEIVERS {
-            let (address, receiver) = contender.small::<T>(load, SMALL)?;
+            let (address, mut receiver) = contender.small::<T>(load, SMALL)?;
             for _ in 0..LANES_EACH {
-                lanes.push(contender.sender(&address)?);
+                lanes.push(idle_sender(&address, &mut receiver)?);
             }
             others.push(receiver);
         }
     } else if load.setting == 2 {
         for _ in BUSY..RECEIVERS * LANES_EACH {
-            lanes.push(contender.sender(&address)?);
+            lanes.push(idle_sender(&address, &mut receiver)?);
         }
     }
     contender.complete_joins(&others)?;
