@@ -22,6 +22,8 @@ const EARLY_DROP: &str = "A broadcast to a group without members gets its number
                           drop it.";
 const ONE_BACKLOG: &str = "A group has one list of runs for all its members and broadcasters, so that no memory \
                            belongs to a pair of them.";
+const TOKIO_BUDGET: &str = "A task of tokio spends tokio's own budget, so that `tokio::select!` passes over no busy \
+                            receiver. That takes about 40 instructions in each call.";
 
 pub(crate) const ACCEPTED: &[Price] = &[
     Price { row: "pipeline-8-busy", against: V0_1_2, ratio_max: 2.5, reason: FLOOD },
@@ -29,6 +31,9 @@ pub(crate) const ACCEPTED: &[Price] = &[
     Price { row: "after-flood-busy-p90", against: V0_1_2, ratio_max: 1000.0, reason: AFTER_FLOOD },
     Price { row: "no-member", against: V0_1_1, ratio_max: 4.0, reason: EARLY_DROP },
     Price { row: "no-member-dispatcher", against: V0_1_1, ratio_max: 6.0, reason: EARLY_DROP },
+    Price { row: "task-stream", against: V0_1_1, ratio_max: 2.0, reason: TOKIO_BUDGET },
+    Price { row: "task-senders-100", against: V0_1_1, ratio_max: 2.0, reason: TOKIO_BUDGET },
+    Price { row: "task-broadcast-100", against: V0_1_1, ratio_max: 2.0, reason: TOKIO_BUDGET },
     Price { row: "len-after-peak", against: V0_1_1, ratio_max: 1.5, reason: ONE_BACKLOG },
     Price { row: "prefault-memory", against: V0_1_1, ratio_max: 1.5, reason: ONE_BACKLOG },
 ];
