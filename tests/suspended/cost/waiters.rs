@@ -82,11 +82,6 @@ fn assert_no_search(among: impl Fn(Engine, usize) -> Costs) {
     let _stepping = install();
     let engine = || Engine::builder().capacity(1).inbox(1).build().unwrap();
     let [few, many] = [FEW, MANY].map(|count| among(engine(), count));
-    println!(
-        "DBG {} {:?}",
-        std::panic::Location::caller().line(),
-        Vec::from_iter(few.iter().zip(&many).map(|(a, b)| (a.1, b.1)))
-    );
     for ((step, few), (_, many)) in few.into_iter().zip(many) {
         assert!(
             many <= few + EXTRA_MAX,
