@@ -93,7 +93,7 @@ impl<T> Producer<T> {
 
     /// Takes back the last message, which will never have a sequence number, after a pass has panicked.
     ///
-    /// The caller has [kept](LaneState::keep_last) it, for ever: a receiver that leaves drops all messages but this.
+    /// The caller has kept it by `keep_last`, for ever: a receiver that leaves drops all messages but this.
     pub(crate) fn take_back_last(&mut self) -> T {
         self.close();
         self.tail -= 1;
