@@ -78,12 +78,12 @@ pub fn heavy_barriers() -> u64 {
 
 thread_local!(static BURST_PAUSES: Cell<u64> = const { Cell::new(0) });
 
-/// Counts that the calling thread pauses after a burst from a shared sender.
+/// Counts that the calling thread pauses after a burst from a shared sender, or of stamps.
 pub(crate) fn count_burst_pause() {
     BURST_PAUSES.set(BURST_PAUSES.get() + 1);
 }
 
-/// Returns how often the calling thread has paused after a burst from a shared sender.
+/// Returns how often the calling thread has paused after a burst from a shared sender, or of stamps.
 pub fn burst_pauses() -> u64 {
     BURST_PAUSES.get()
 }

@@ -92,6 +92,7 @@ impl Broadcast {
     ) -> HandedOut<'_> {
         let run = sequencer.count_broadcast_run();
         let distance = self.last_run.replace(run).map_or(u64::MAX, |last| run.wrapping_sub(last));
-        self.group.hand_out(sequencer.assign(len), len, distance, keeps_flags, destinations)
+        let first_seq = sequencer.assign(len, destinations);
+        self.group.hand_out(first_seq, len, distance, keeps_flags, destinations)
     }
 }

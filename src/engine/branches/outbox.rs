@@ -236,7 +236,7 @@ impl OutboxState {
             target.mask |= 1 << len;
             len += 1;
         }
-        let first_seq = turn.sequencer.assign(len);
+        let first_seq = turn.sequencer.assign(len, turn.destinations);
         for &index in &window[..count] {
             let target = self.targets[usize::from(index)].as_mut().expect("it is in the window");
             target.hand_out(turn.destinations, first_seq, turn.keeps_flags);
@@ -266,8 +266,8 @@ impl OutboxState {
         } else if let Some(Route { destination, key }) = route {
             target.clear_wakeup_flag(&destinations[destination], *keeps_flags);
             self.log.state().clear_needs_pass(*keeps_flags);
-            let run =
-                Run { key, len: len as u32, first_seq: sequencer.assign(len), ..Run::default() };
+            let first_seq = sequencer.assign(len, destinations);
+            let run = Run { key, len: len as u32, first_seq, ..Run::default() };
             destinations.deliver_to(destination).push(run);
             target.lane.set_assigned(target.assigned + len, sequencer.last());
         }

@@ -75,8 +75,9 @@ impl ClockCell {
     }
 
     /// Whether the engine has closed the clock, so that each claim of a range fails.
+    #[inline]
     pub(crate) fn is_closed(&self) -> bool {
-        // Relaxed: the caller has seen a claim fail, and so is no earlier than the word that failed it.
+        // Relaxed: the caller has seen a claim fail, or has acquired what the closing thread wrote afterwards.
         tag(self.word.load(Relaxed)) == CLOSED
     }
 }

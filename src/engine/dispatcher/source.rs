@@ -125,7 +125,7 @@ impl SourceState {
         tail != self.assigned || ended
     }
 
-    /// Learns of the messages that the receiver has numbered on the fast path.
+    /// Learns of the messages that the receiver has numbered on the fast path, and of stamps.
     #[inline]
     pub(super) fn follow_fast_path(&mut self) {
         if let SourceKind::Lane { .. } = self.kind {

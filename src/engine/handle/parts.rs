@@ -40,6 +40,17 @@ pub fn has_reservation(engine: &Engine) -> bool {
     engine.shard.shards().iter().any(|shard| shard.board().reservations.is_open())
 }
 
+/// Returns whether the lane of a sender is open, so that the sender claims its numbers into cells.
+pub fn is_open<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
+    sender.writer.producer.state().is_open()
+}
+
+/// Has the next `send_stamped` of a sender open its lane, as if several had come before.
+pub fn open_with_next_call<T: Send + 'static>(sender: &crate::Sender<T>) {
+    let producer = &sender.writer.producer;
+    producer.state().open_with_next_call(producer.tail());
+}
+
 /// Returns whether a sender passes a fence for each message.
 pub fn passes_fences<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
     sender.writer.producer.state().needs_fence()

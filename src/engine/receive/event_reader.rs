@@ -81,6 +81,15 @@ impl<T: Send + 'static> EventReader<T> {
         Some(message)
     }
 
+    /// [Takes](Self::take_plain) the next message of a run that most likely has gaps.
+    #[inline(always)]
+    pub(super) fn take_among_gaps(&mut self) -> Option<(Seq, T)> {
+        let message =
+            if self.dependencies.is_none() { self.runs.take_among_gaps()? } else { return None };
+        self.last_seq = message.0;
+        Some(message)
+    }
+
     #[inline]
     pub(super) fn begin_lending(&mut self) -> bool {
         (self.dependencies.is_none() || self.may_take_from_run()) && self.runs.begin_lending()

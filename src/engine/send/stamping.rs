@@ -8,31 +8,49 @@ use std::future::poll_fn;
 use super::lane_protocol::{detect_close, join_if_new, wait_for_free_slots};
 use super::writer::Writer;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Condition, Deferred, LastSeq, Numbering, Policy, Shard};
+use crate::engine::driver::{Condition, Deferred, LastSeq, Numbering, Policy, Shard, Stamper};
 use crate::engine::error::{SendError, StampedError};
-use crate::engine::lane::{IS_NEW, LaneState, NEEDS_RING, Producer, SUSPENDED, WAKE_FLAGS};
+use crate::engine::lane::{
+    IS_NEW, LaneState, NEEDS_RING, Producer, RECEIVER_GONE, SUSPENDED, WAKE_FLAGS,
+};
 use crate::engine::wait::Parker;
-use crate::sync::Arc;
+use crate::sync::{Arc, Mechanism};
 
 impl<T: Send + 'static> Writer<T> {
+    #[inline]
     pub(crate) fn send_stamped(&mut self, value: T) -> Result<Seq, SendError<T>> {
-        let producer = &mut self.producer;
         // Checked first: this call may come from a destructor that the leaving receiver runs. A wait for that receiver
         // would never end.
-        if detect_close(producer) {
+        if detect_close(&mut self.producer) {
             return Err(self.send_error(value));
         }
         self.shard.sweep_first_messages();
+        if let Err(value) = self.producer.push_if_known_free(value) {
+            self.wait_and_push(value)?;
+        }
+        match self.stamp() {
+            Some(Stamped { seq: Some(seq), flags: 0, deferred }) if deferred.is_empty() => Ok(seq),
+            stamped => self.finish_stamped(stamped),
+        }
+    }
+
+    #[cold]
+    fn wait_and_push(&mut self, value: T) -> Result<(), SendError<T>> {
+        let Self { shard, producer, .. } = self;
         let pushed = match producer.push(value) {
-            Err(value) if wait_for_free_slots(&self.shard, producer, None).is_ok() => {
+            Err(value) if wait_for_free_slots(shard, producer, None).is_ok() => {
                 producer.push(value)
             }
             pushed => pushed,
         };
-        pushed.map_err(|value| self.send_error(value))?;
-        if let Some(seq) =
-            self.publish_and_stamp().notify(&self.shard, self.producer.lane().state())
-        {
+        pushed.map_err(|value| self.send_error(value))
+    }
+
+    /// Reserves the number of a value that is no stamp. Wakes the receiver, and waits if the value has no number.
+    #[inline(never)]
+    fn finish_stamped(&mut self, stamped: Option<Stamped>) -> Result<Seq, SendError<T>> {
+        let stamped = stamped.unwrap_or_else(|| self.publish_and_reserve());
+        if let Some(seq) = stamped.notify(&self.shard, self.producer.lane().state()) {
             return Ok(seq);
         }
         let mut decided = SeqDecided::new(&self.shard, &self.producer);
@@ -44,14 +62,50 @@ impl<T: Send + 'static> Writer<T> {
     /// [Publishes](Self::publish_for_seq) a value, and claims its number if that needs no wait. Runs no user code.
     ///
     /// The claim comes before the wake-up, since the receiver may take the sender's core.
-    #[inline]
-    pub(super) fn publish_and_stamp(&self) -> Stamped {
-        let (flags, lane) = (self.publish_for_seq(), self.producer.lane().state());
-        let is_free = lane.has_bell() && !self.shard.live().board().lock.seems_held();
-        let Some(deferred) = is_free.then(|| self.shard.claim_own(lane)).flatten() else {
+    #[inline(always)]
+    pub(super) fn publish_and_stamp(&mut self) -> Stamped {
+        self.stamp().unwrap_or_else(|| self.publish_and_reserve())
+    }
+
+    /// Publishes a value as a stamp. None if the lane is not open, or has closed meanwhile.
+    #[inline(always)]
+    fn stamp(&mut self) -> Option<Stamped> {
+        let Self { shard, producer, stamper, .. } = self;
+        let (lane, stamper) = (producer.state(), stamper.as_mut()?);
+        producer.prefetch_to_write();
+        let (seq, deferred) = stamper.stamp(shard, lane, producer.tail() - 1)?;
+        let flags = lane.release_last();
+        // A message with a number needs neither a pass nor the sweeper.
+        Some(Stamped {
+            seq: (!has_left(flags)).then_some(seq),
+            flags: flags & NEEDS_RING,
+            deferred,
+        })
+    }
+
+    /// Publishes a value that is no stamp, and reserves its number if the shard is free. That can open the lane.
+    #[inline(never)]
+    fn publish_and_reserve(&mut self) -> Stamped {
+        let flags = self.publish_for_seq();
+        let Self { shard, producer, stamper, .. } = self;
+        let lane = producer.lane().state();
+        let opens = lane.has_bell()
+            && lane.count_stamped_call(producer.tail())
+            && Mechanism::Stamps.is_on();
+        if opens {
+            lane.prepare_cells(producer.capacity(), shard.time_origin().is_some());
+        }
+
+        let is_free = lane.has_bell() && !shard.live().board().lock.seems_held();
+        let Some(deferred) = is_free.then(|| shard.claim_own(lane, opens)).flatten() else {
             return Stamped { seq: None, flags, deferred: Deferred::default() };
         };
-        let seq = lane.seq_for_writer(self.producer.tail()).filter(|_| !lane.release_last());
+        if opens {
+            let new = || Box::new(Stamper::new(shard, lane, producer.capacity()));
+            stamper.get_or_insert_with(new).follow(shard);
+        }
+
+        let seq = lane.seq_for_writer(producer.tail()).filter(|_| !has_left(lane.release_last()));
         // A message with a number needs neither a pass nor the sweeper.
         let flags = if seq.is_some() && flags != 0 { NEEDS_RING } else { flags };
         Stamped { seq: seq.map(Seq::new), flags, deferred }
@@ -62,7 +116,7 @@ impl<T: Send + 'static> Writer<T> {
     /// If the receiver leaves before the value has its number, the receiver keeps the value in the lane, and
     /// [`finish_seq_wait`](Self::finish_seq_wait) takes it back.
     #[inline]
-    pub(crate) fn publish_for_seq(&self) -> u32 {
+    fn publish_for_seq(&self) -> u32 {
         self.producer.state().keep_last(self.producer.tail());
         let flags = join_if_new(&self.shard, &self.producer, self.producer.publish());
         if flags & SUSPENDED != 0 {
@@ -89,7 +143,7 @@ impl<T: Send + 'static> Writer<T> {
         let last_seq = || producer.state().seq_for_writer(tail).map(SeqOutcome::Assigned);
         let result = match outcome.or_else(last_seq) {
             // The number can come just after a leaving receiver has kept the value. Then the value is not sent.
-            Some(SeqOutcome::Assigned(seq)) => match producer.state().release_last() {
+            Some(SeqOutcome::Assigned(seq)) => match has_left(producer.state().release_last()) {
                 true => {
                     producer.close();
                     producer.take_back(1, &mut unread).pop().map_or(Ok(seq), Err)
@@ -117,7 +171,7 @@ impl<T: Send + 'static> Writer<T> {
     /// Gives up the wait for the sequence number of the last value, which stays sent.
     pub(super) fn abandon_seq_wait(&self) {
         let state = self.producer.state();
-        if state.release_last() && state.is_left_behind(self.producer.tail()) {
+        if has_left(state.release_last()) && state.is_left_behind(self.producer.tail()) {
             self.shard.add_discarded(1);
         }
     }
@@ -137,6 +191,12 @@ impl<T: Send + 'static> Writer<T> {
         let Self { shard, producer, .. } = self;
         LastSeq::of_writer(shard, producer.lane().state(), producer.tail(), producer.returned())
     }
+}
+
+/// Whether the flags of a lane say that its receiver has left.
+#[inline]
+fn has_left(flags: u32) -> bool {
+    flags & RECEIVER_GONE != 0
 }
 
 /// A value that was published for its sequence number. The receiver has yet to learn of it.

@@ -19,11 +19,11 @@ impl LaneState {
     #[inline]
     pub(crate) fn stream(&self) -> u64 {
         // Acquire: pairs with `set_stream`. A member that stops polling finds that the pass is due, or finds its runs.
-        self.sender.stream.load(ord!("lane.stream.read", Acquire))
+        self.stream.load(ord!("lane.stream.read", Acquire))
     }
 
     pub(in crate::engine::lane) fn set_stream(&self, serial: u64) {
         // Release: pairs with `stream`.
-        self.sender.stream.store(serial, ord!("lane.stream.publish", Release));
+        self.stream.store(serial, ord!("lane.stream.publish", Release));
     }
 }

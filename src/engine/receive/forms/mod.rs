@@ -103,7 +103,7 @@ pub(super) trait Reader {
         self.look_unless_gathering() == Look::Found
     }
 
-    // How a single receiver paces its calls.
+    // How a reader paces its calls.
 
     /// Whether messages come in bursts, and the next one has yet to gather.
     fn is_gathering(&self) -> bool {

@@ -111,6 +111,9 @@ impl<T: Send + 'static> RunReader<T> {
         let Some(CurrentLane { key, last, lane, seqs }) = &mut self.current else { return };
         lane.grant(run.len.into());
         (*last, *seqs) = (run.last, RunSeqs::new(run.first_seq, run.mask()));
+        if run.mask() != 0 && lane.fences.has_bell {
+            lane.prefetch_assigned();
+        }
 
         // A task that is still parked relies on the rings: a `try_` call can come between two polls of a `Stream`.
         if lane.fences.are_unused(lane.granted()) && !self.parker.has_waiter() {

@@ -4,6 +4,8 @@ use std::task::Waker;
 
 use smallvec::SmallVec;
 
+use crate::engine::driver::Deferred;
+
 /// What a call in the queue asks for.
 pub(super) enum Request<T> {
     Send(T),
@@ -41,10 +43,18 @@ pub(super) struct Effects<T> {
     pub(super) wake_flags: u32,
     /// A call waits for a sequence number, which a pass assigns.
     pub(super) run_pass: bool,
+    /// What the claims of calls have left to do.
+    pub(super) deferred: Deferred,
 }
 
 impl<T> Effects<T> {
     pub(super) fn new() -> Self {
-        Self { finished: SmallVec::new(), unread: Vec::new(), wake_flags: 0, run_pass: false }
+        Self {
+            finished: SmallVec::new(),
+            unread: Vec::new(),
+            wake_flags: 0,
+            run_pass: false,
+            deferred: Deferred::default(),
+        }
     }
 }

@@ -203,18 +203,30 @@ impl<T: Send + 'static> QueueState<T> {
         Ok(producer.publish())
     }
 
-    /// Writes a value into the lane, and tries to claim its number. If that fails, the value's call waits at the
-    /// [last place](Self::served). Returns the value if its call has to enter the queue.
-    #[inline]
-    pub(super) fn publish_and_stamp(&mut self, value: T) -> Result<Stamped, T> {
+    /// Writes a value for which its call needs the number, if no other call or permit exists, and no look is due.
+    #[inline(always)]
+    pub(super) fn push_if_plainly_idle(&mut self, value: T) -> Result<(), T> {
+        let is_next = self.is_plainly_idle() & (self.waiting_permits == 0) && !self.detect_close();
+        let Some(writer) = self.writer().filter(|_| is_next) else { return Err(value) };
+        writer.producer.push_if_known_free(value)
+    }
+
+    /// Writes a value for which its call needs the number. Returns the value if the call has to enter the queue.
+    pub(super) fn push_if_admitted(&mut self, value: T) -> Result<(), T> {
         let is_next = self.admits(1) && self.waiting_permits == 0 && !self.detect_close();
         let Some(writer) = self.writer().filter(|_| is_next) else { return Err(value) };
-        writer.producer.push_if_open(value)?;
-        let stamped = writer.publish_and_stamp();
-        if stamped.seq.is_none() {
-            self.awaits_seq = Some(self.next_call(true));
-        }
-        Ok(stamped)
+        writer.producer.push_if_open(value)
+    }
+
+    /// Publishes such a value, and tries to claim its number. If that fails, the call has to [wait](Self::await_seq).
+    #[inline(always)]
+    pub(super) fn publish_and_stamp(&mut self) -> Stamped {
+        self.writer().expect("it has taken the value").publish_and_stamp()
+    }
+
+    /// Has the call of the last value wait for its number, at the [last place](Self::served).
+    pub(super) fn await_seq(&mut self) {
+        self.awaits_seq = Some(self.next_call(true));
     }
 
     /// Writes values into [available](Self::available) slots, publishes them, and returns the lane's flags.
@@ -448,9 +460,15 @@ impl<T: Send + 'static> QueueState<T> {
         }
 
         if call.needs_seq {
-            effects.wake_flags |= writer.publish_for_seq();
-            effects.run_pass = true;
-            self.awaits_seq = Some(call);
+            let Stamped { seq, flags, deferred } = writer.publish_and_stamp();
+            effects.wake_flags |= flags;
+            effects.deferred.add(deferred);
+            if seq.is_some() {
+                self.finish(call, Ok(seq), effects);
+            } else {
+                effects.run_pass = true;
+                self.awaits_seq = Some(call);
+            }
             return true;
         }
         let flags = writer.producer.publish();

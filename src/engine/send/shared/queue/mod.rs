@@ -21,6 +21,7 @@ use crate::engine::event::Source;
 use crate::engine::lane::{LaneState, WAKE_FLAGS};
 use crate::engine::send::no_receiver::WatchedQueue;
 use crate::engine::send::sender::source_of;
+use crate::engine::send::stamping::Stamped;
 use crate::engine::send::writer::Writer;
 use crate::engine::wait::CombiningLock;
 use crate::sync::Ordering::Relaxed;
@@ -115,23 +116,39 @@ impl<T: Send + 'static> SharedQueue<T> {
     /// Sends a value, and claims its number. If either needs a wait, the call is queued.
     pub(super) fn stamp(self: &Arc<Self>, value: T) -> Submitted<T> {
         self.shard().sweep_first_messages();
-        let mut state = self.look_for_slots(self.lock(), 1);
-        let stamped = match state.publish_and_stamp(value) {
-            Ok(stamped) => stamped,
-            Err(value) => return self.look_and_submit(state, value, true),
-        };
-        if let Some(seq) = stamped.seq {
-            drop(state);
-            stamped.notify(&self.shard, &self.lane);
-            return Submitted::Sent(Some(seq));
+        let mut state = self.lock();
+        match state.push_if_plainly_idle(value) {
+            Ok(()) => self.stamp_pushed(state),
+            Err(value) => self.look_and_stamp(state, value),
         }
+    }
 
+    #[inline(never)]
+    fn look_and_stamp(self: &Arc<Self>, state: Locked<'_, T>, value: T) -> Submitted<T> {
+        let mut state = self.look_for_slots(state, 1);
+        match state.push_if_admitted(value) {
+            Ok(()) => self.stamp_pushed(state),
+            Err(value) => self.look_and_submit(state, value, true),
+        }
+    }
+
+    /// Publishes the value that was pushed last, and claims its number. Releases the lock.
+    #[inline(always)]
+    fn stamp_pushed(self: &Arc<Self>, mut state: Locked<'_, T>) -> Submitted<T> {
+        let stamped = state.publish_and_stamp();
+        let Some(seq) = stamped.seq else { return self.wait_for_seq(state, &stamped) };
+        drop(state);
+        stamped.notify(&self.shard, &self.lane);
+        Submitted::Sent(Some(seq))
+    }
+
+    /// Has the call whose value was published last wait for its number.
+    #[cold]
+    fn wait_for_seq(self: &Arc<Self>, mut state: Locked<'_, T>, stamped: &Stamped) -> Submitted<T> {
+        state.await_seq();
         let place = Place { number: state.served(), needs_seq: true, is_lane_full: false };
-        self.run_effects(
-            state,
-            Effects { wake_flags: stamped.flags, run_pass: true, ..Effects::new() },
-        );
-        self.shard().run_deferred(stamped.deferred);
+        let Stamped { flags: wake_flags, deferred, .. } = *stamped;
+        self.run_effects(state, Effects { wake_flags, run_pass: true, deferred, ..Effects::new() });
         self.flush(None);
         Submitted::Queued(place)
     }
@@ -351,7 +368,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     /// Lets the calls see their outcomes, releases the lock, and runs the effects of a flush.
     #[inline(always)]
     pub(super) fn run_effects(&self, state: Locked<'_, T>, effects: Effects<T>) {
-        let Effects { finished, unread, wake_flags, run_pass } = effects;
+        let Effects { finished, unread, wake_flags, run_pass, deferred } = effects;
         if wake_flags != 0 {
             // Before a call can return: the receiver has to find its message from then on.
             self.shard().set_bits(&self.lane, wake_flags);
@@ -369,6 +386,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         } else if run_pass {
             self.shard().try_pass();
         }
+        self.shard().run_deferred(deferred);
         if !unread.is_empty() {
             drop_all_catching(unread);
         }

@@ -1,0 +1,353 @@
+//! The holder's side of stamps (`lane/state/stamps.rs`): it makes runs of them, and closes lanes.
+//!
+//! The writers of open lanes claim numbers also while the shard is held. So the holder *claims first, and then looks*.
+//! After it has claimed or read a number, each stamp below that is in its cell. It hands these out before its own run.
+//!
+//! ```text
+//!   cells of lane A    11  13  15      ──▶  a masked run for A's receiver: 11, 13, 15
+//!   cells of lane B      12  14    17  ──▶  a masked run for B's receiver: 12, 14
+//!   the holder's claim           16    ──▶  its own run; 17 stays for the next look
+//! ```
+//!
+//! The runs of one receiver never overlap. So inboxes, progress and merges know nothing of stamps.
+//!
+//! **Each look reads all open lanes.** A lane closes when a number of looks have found it silent, so each stamp pays
+//! for a bounded number of reads. The holder also closes the lane of a writer that is slow to finish its claim, and
+//! numbers that message itself. It closes all lanes before it revokes a sender, removes a receiver, leaves its lanes to
+//! another shard, or ends the engine.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use super::destinations::{Destinations, Route};
+use super::source::SourceKind;
+use super::{Dispatcher, OwnRun};
+use crate::engine::board::{Claim, Claims};
+use crate::engine::clock::ClockCell;
+use crate::engine::lane::{Inbox, LaneState, Opening, Run};
+use crate::sync::{Arc, SILENT_LOOKS_MIN, SILENT_READS, STAMP_POLLS, pause, shrink_list};
+
+/// The open lanes of a shard.
+#[derive(Default)]
+pub(super) struct OpenLanes {
+    lanes: Vec<OpenLane>,
+    /// The lanes that have a stamp to hand out: the receiver, the stamp's number, and the index of the lane.
+    heads: BinaryHeap<Reverse<(usize, u64, usize)>>,
+    /// Whether a lane is closed or closing.
+    has_closing: bool,
+}
+
+struct OpenLane {
+    state: Arc<LaneState>,
+    route: Route,
+    /// Where its stamps ended at the last look.
+    stamps_end: u64,
+    /// How many looks in a row have found no new stamp.
+    silent_looks: usize,
+    /// The holder has closed it, and forgets it after the current look.
+    is_closed: bool,
+}
+
+impl OpenLanes {
+    #[inline(always)]
+    pub(super) fn is_empty(&self) -> bool {
+        self.lanes.is_empty()
+    }
+
+    /// Allocates the memory for so many lanes in all.
+    pub(super) fn reserve(&mut self, lanes: usize) {
+        self.lanes.reserve(lanes.saturating_sub(self.lanes.len()));
+        self.heads.reserve(lanes);
+    }
+
+    /// Whether the table has ever had memory.
+    pub(super) fn has_memory(&self) -> bool {
+        self.lanes.capacity() > 0
+    }
+
+    /// Frees the memory that so many lanes do not need.
+    pub(super) fn shrink(&mut self, lanes: usize) {
+        shrink_list(&mut self.lanes, lanes);
+        self.heads.shrink_to(self.lanes.capacity());
+    }
+
+    /// Reads where the stamps of each lane end. That covers each stamp up to a number that the caller has claimed or
+    /// read before. Each read takes a cache line from a writer, so the rest of the look relies on this one.
+    #[inline(always)]
+    pub(super) fn begin_look(&mut self) {
+        let count = self.lanes.len();
+        for lane in &mut self.lanes {
+            let (end, has_ended) = (lane.state.stamps_end(), lane.state.published().1);
+            let is_silent = std::mem::replace(&mut lane.stamps_end, end) == end;
+            lane.silent_looks = if is_silent { lane.silent_looks + 1 } else { 0 };
+            let is_due =
+                lane.silent_looks >= SILENT_LOOKS_MIN && lane.silent_looks * count >= SILENT_READS;
+            if (is_due || has_ended) && !lane.is_closed {
+                lane.state.set_opening(Opening::Closing);
+                self.has_closing = true;
+            }
+        }
+    }
+
+    /// Ends a look. Closes the lanes that have ended or have been silent for long, and forgets all closed ones.
+    #[inline(always)]
+    pub(super) fn finish_look(&mut self) {
+        if self.has_closing {
+            self.forget_closed();
+        }
+    }
+
+    /// Whether the last look has found stamps that are not handed out.
+    #[inline(always)]
+    pub(super) fn have_stamps(&self) -> bool {
+        self.lanes.iter().any(OpenLane::has_stamps)
+    }
+
+    /// Whether a lane has such a stamp now.
+    #[inline(always)]
+    pub(super) fn find_stamps(&self) -> bool {
+        self.lanes.iter().any(|lane| lane.state.has_stamps())
+    }
+
+    /// Whether another lane than this one has.
+    #[inline(always)]
+    fn find_other_stamps(&self, own: &LaneState) -> bool {
+        self.lanes.iter().any(|lane| !std::ptr::eq(&*lane.state, own) && lane.state.has_stamps())
+    }
+
+    /// Hands out the stamps up to a number that the look covers. Returns the lowest of them.
+    ///
+    /// No reservation up to that number is left.
+    pub(super) fn hand_out(
+        &mut self,
+        up_to: u64,
+        clock: &ClockCell,
+        destinations: &mut Destinations,
+    ) -> u64 {
+        let Self { lanes, heads, .. } = self;
+        let mut lowest = u64::MAX;
+        for (index, lane) in lanes.iter().enumerate().filter(|(_, it)| it.has_stamps()) {
+            let mut stamps = lane.state.stamps(lane.stamps_end, clock);
+            stamps.prefetch();
+            if let Some(seq) = stamps.peek().filter(|&seq| seq <= up_to) {
+                heads.push(Reverse((lane.route.destination, seq, index)));
+                lowest = lowest.min(seq);
+            }
+        }
+
+        while let Some(Reverse((destination, seq, index))) = heads.pop() {
+            let OpenLane { state, route, stamps_end, .. } = &lanes[index];
+            let rival = heads.peek().filter(|Reverse((other, ..))| *other == destination);
+            let until = rival.map_or(up_to, |Reverse((_, seq, _))| seq - 1);
+            let writer = destinations.deliver_to(destination);
+            // A notice can have a number between two stamps, and its receiver looks for notices only between runs.
+            let may_have_gaps = !writer.inbox().notices.has_any();
+
+            let (mut stamps, mut next) = (state.stamps(*stamps_end, clock), Some(seq));
+            while let Some(first_seq) = next.filter(|&seq| seq <= until) {
+                let run = stamps.take_run(first_seq, until, may_have_gaps);
+                writer.push(Run { key: route.key, ..run });
+                next = stamps.peek();
+            }
+            state.set_assigned(stamps.position, stamps.last);
+
+            match next.filter(|&seq| seq <= up_to) {
+                Some(seq) => heads.push(Reverse((destination, seq, index))),
+                // The writer may not have rung yet.
+                None => state.ring_merge(),
+            }
+        }
+        lowest
+    }
+
+    /// Adds the stamps up to a number to the claims of reservations, which can lie between them. Sorts all of these.
+    pub(super) fn add_to_claims(
+        &self,
+        claims: &mut Claims,
+        up_to: u64,
+        has_times: bool,
+        clock: &ClockCell,
+    ) {
+        for lane in self.lanes.iter().filter(|lane| lane.has_stamps()) {
+            let (id, mut stamps) = (lane.id(), lane.state.stamps(lane.stamps_end, clock));
+            while !stamps.have_ended() {
+                match stamps.peek() {
+                    Some(last) if last > up_to => break,
+                    Some(last) => {
+                        let (start, at) =
+                            (stamps.position, if has_times { stamps.time() } else { 0 });
+                        Claim { id, start, end: start + 1, last, at }.add_to(claims);
+                        stamps.last = last;
+                    }
+                    None => {}
+                }
+                stamps.position += 1;
+            }
+        }
+        claims.sort_unstable_by_key(|claim| claim.last);
+    }
+
+    #[cold]
+    fn forget_closed(&mut self) {
+        // Pairs with the fence of a writer: this thread finds its stamp, or the writer finds that the lane is closing.
+        fence!("stamps.silent.fence", SeqCst);
+        self.has_closing = false;
+        self.lanes.retain_mut(|lane| {
+            if lane.is_closed || lane.state.is_open() {
+                return !lane.is_closed;
+            }
+            let stays = lane.state.has_stamps();
+            lane.state.set_opening(if stays { Opening::Open } else { Opening::Closed });
+            lane.silent_looks = 0;
+            stays
+        });
+    }
+
+    /// Closes the lanes for which `is_due` is true. Returns whether there are any.
+    fn close(&mut self, mut is_due: impl FnMut(&LaneState) -> bool) -> bool {
+        for lane in self.lanes.iter_mut().filter(|lane| is_due(&lane.state)) {
+            lane.state.set_opening(Opening::Closed);
+            (lane.is_closed, self.has_closing) = (true, true);
+        }
+        self.has_closing
+    }
+
+    /// Claims the numbers that the writers of the closed lanes have begun to claim, unless they have won them.
+    #[cold]
+    fn take_over(&self, claims: &mut Claims, clock: &ClockCell) {
+        // Pairs with the fence of a writer: this thread finds its message, or the writer finds the lane closed.
+        fence!("stamps.close.fence", SeqCst);
+        for lane in self.lanes.iter().filter(|lane| lane.is_closed) {
+            let mut position = None;
+            let last = clock.take_over(|| {
+                position = lane.state.undecided_stamp(clock);
+                position.map(|_| 1)
+            });
+            if let Some((start, last)) = position.zip(last) {
+                claims.push(Claim { id: lane.id(), start, end: start + 1, last, at: 0 });
+            }
+        }
+    }
+}
+
+impl OpenLane {
+    #[inline(always)]
+    fn has_stamps(&self) -> bool {
+        self.stamps_end > self.state.assigned_relaxed()
+    }
+
+    fn id(&self) -> usize {
+        self.state.id().expect("a lane with stamps is a source") as usize
+    }
+}
+
+/// Waits for a moment, as far as `polls` allows, while the next message of a lane is a stamp whose claim is under way.
+/// True if it still is: the writer may be suspended.
+#[inline]
+fn is_stuck(lane: &LaneState, polls: &mut u32) -> bool {
+    while lane.is_stamp_under_way() {
+        if *polls == 0 {
+            return true;
+        }
+        *polls -= 1;
+        pause();
+    }
+    false
+}
+
+impl Dispatcher {
+    /// Whether writers may claim numbers for this shard, also while it is held.
+    #[inline(always)]
+    pub(crate) fn has_open_lanes(&self) -> bool {
+        self.sequencer.has_open_lanes()
+    }
+
+    /// Adds a lane whose writer has won the reservation that opens it.
+    pub(super) fn add_open_lane(&mut self, id: usize) {
+        let source = &self.sources[id];
+        let SourceKind::Lane { route: Some(route), .. } = source.kind else {
+            unreachable!("no writer reserves after its receiver was removed")
+        };
+        let state = source.state.clone();
+        let lane = OpenLane { state, route, stamps_end: 0, silent_looks: 0, is_closed: false };
+        self.sequencer.open_lanes.lanes.push(lane);
+    }
+
+    /// Hands out all stamps, and numbers the messages of writers that are stuck in their claims.
+    #[inline(never)]
+    pub(super) fn serve_open_lanes(&mut self) {
+        let claims = self.take_claims();
+        self.has_lifted_floor |= self.hand_out_claims(claims, false);
+        let mut polls = STAMP_POLLS;
+        self.close_lanes(|lane| is_stuck(lane, &mut polls));
+    }
+
+    /// Runs the step of a lane beside open ones. The caller is the lane's receiver, and has read its inbox.
+    ///
+    /// Returns the run if there is nothing but one stamp of that lane. Otherwise all runs go to the inboxes.
+    #[inline]
+    pub(super) fn step_beside_stamps(&mut self, lane: &LaneState, inbox: &Inbox) -> Option<OwnRun> {
+        let (tail, has_ended) = lane.published();
+        if !lane.is_next_stamped() {
+            self.step_plain_lane(lane, tail, has_ended);
+            return None;
+        }
+
+        let only_stamp = lane.only_stamp();
+        if only_stamp.is_none() && is_stuck(lane, &mut { STAMP_POLLS }) {
+            self.close_lanes(|other| std::ptr::eq(other, lane));
+            self.sequencer.publish(0);
+            return None;
+        }
+
+        // The stamp first: each lower one was announced before its claim.
+        let only_stamp = only_stamp.or_else(|| lane.only_stamp());
+        let Self { sequencer, destinations, .. } = self;
+        let Some(seq) = only_stamp.filter(|_| !sequencer.open_lanes.find_other_stamps(lane)) else {
+            sequencer.hand_out_stamps(sequencer.now(), destinations);
+            return None;
+        };
+        sequencer.open_lanes.begin_look();
+        inbox.set_last_seq(seq);
+        lane.set_assigned(lane.assigned_relaxed() + 1, seq);
+        sequencer.finish_look(seq);
+        Some(OwnRun { len: 1, first_seq: seq })
+    }
+
+    /// Runs a turn for the messages before `tail`, which are no stamps, unless they need a pass.
+    #[inline(never)]
+    fn step_plain_lane(&mut self, lane: &LaneState, tail: u64, has_ended: bool) {
+        let len = tail.saturating_sub(lane.assigned_relaxed());
+        // The marks after the tail: a mark that was submitted before one of these messages has a lower number.
+        let needs_pass = has_ended || lane.refuses_fast_path(len) || self.board.marks.has_pending();
+        if let Some(id) = lane.id().filter(|_| len > 0 && !needs_pass) {
+            self.turns().assign_up_to(id as usize, tail);
+            self.served.push(id as usize);
+            self.sequencer.publish(0);
+        }
+    }
+
+    /// Closes all lanes, outside of a pass.
+    pub(super) fn close_lanes_now(&mut self) {
+        self.close_lanes(|_| true);
+        self.has_lifted_floor |= self.sequencer.publish(0);
+    }
+
+    /// Closes the lanes for which `is_due` is true, and hands out their stamps. Waits for no writer.
+    ///
+    /// The caller has to [publish](super::Sequencer::publish) afterwards.
+    #[inline]
+    pub(super) fn close_lanes(&mut self, is_due: impl FnMut(&LaneState) -> bool) {
+        if self.sequencer.open_lanes.close(is_due) {
+            self.finish_closing();
+        }
+    }
+
+    #[cold]
+    fn finish_closing(&mut self) {
+        let mut claims = self.take_claims();
+        self.sequencer.begin_claims();
+        self.sequencer.open_lanes.take_over(&mut claims, &self.global.clock);
+        self.hand_out_claims(claims, true);
+    }
+}
