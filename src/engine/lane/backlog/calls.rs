@@ -38,7 +38,7 @@ impl Cursor {
 impl GroupBacklog {
     /// Finds new holders for the lanes that wait until a member has passed an index `below`.
     pub(super) fn pass_calls_on(&self, state: &mut State, member: usize, below: u64) -> Released {
-        if state.calls.is_empty() {
+        if state.calls.is_none() {
             return Released::of(state);
         }
         // A copy, since the new holder can be the same member.
@@ -132,7 +132,7 @@ impl GroupBacklog {
         if !waits.is_slot_wait_stale(state.records.end) {
             return;
         }
-        if waits.has_receiver_fences() && !state.calls.is_empty() {
+        if waits.has_receiver_fences() && state.calls.is_some() {
             if self.spins() {
                 return;
             }
@@ -144,20 +144,22 @@ impl GroupBacklog {
 }
 
 impl State {
-    fn calls_of(&self, member: usize) -> impl Iterator<Item = &Call> {
-        let first = Call { member, index: 0, lane: 0 };
-        self.calls.range(first..).take_while(move |call| call.member == member)
+    fn calls_of(&self, member: usize) -> impl Iterator<Item = Call> {
+        let mut least = Call { member, index: 0, lane: 0 };
+        std::iter::from_fn(move || {
+            let call = self.first_call_from(least).filter(|call| call.member == member)?;
+            least = Call { lane: call.lane + 1, ..call };
+            Some(call)
+        })
     }
 
     fn add_call(&mut self, call: Call) {
-        self.lanes[call.lane].call = Some(call);
-        self.calls.insert(call);
+        self.link_call(call);
         self.set_call_at(call.member);
     }
 
     pub(super) fn cancel_call(&mut self, lane: usize) {
-        if let Some(call) = self.lanes[lane].call.take() {
-            self.calls.remove(&call);
+        if let Some(call) = self.unlink_call(lane) {
             self.set_call_at(call.member);
         }
     }

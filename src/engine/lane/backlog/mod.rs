@@ -26,9 +26,11 @@
 //! | [`hand_out`], [`catch_up`] | runs for attached members, and for detached ones |
 //! | [`streams`] | which lanes the members poll |
 //! | [`freeing`], [`calls`] | how a writer gets its slots back, and how it waits for them |
+//! | [`call_tree`] | the waits of all lanes, sorted |
 //! | [`released`] | the wake-ups and drops that follow outside the lock |
 //! | [`reports`] | what a member has yet to read |
 
+mod call_tree;
 mod calls;
 mod catch_up;
 mod cursor;
@@ -58,7 +60,7 @@ use super::ring::AnyLane;
 use super::state::LaneState;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, Count, DenseSlab, Guard, LineAligned, Mutex, lock_spinning};
-use lanes::{Call, LaneEntry};
+use lanes::{CallTree, LaneEntry};
 use members::{Attached, Member};
 use records::Records;
 
@@ -130,8 +132,8 @@ struct State {
     streams: Vec<usize>,
     /// The last serial number that a stream, a lane or an expiry has got.
     serial: u64,
-    /// The waits of lanes for members, by member and index. A tree, since thousands of lanes can wait (W15).
-    calls: BTreeSet<Call>,
+    /// The waits of lanes for members, by member and index.
+    calls: CallTree,
     /// How many lanes the dispatcher has not released. Until that is 0, the group is a source of its members.
     open_lanes: usize,
     /// How many of these still have their writers, and how many of those are no outboxes.
