@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 
 use loom::thread;
-use mainspring::parts::SeqTimes;
+use mainspring::parts::{SeqTimes, open_with_next_call};
 use mainspring::{Engine, Merge, Progress, Sender, Seq};
 
 use crate::harness::{models, must_reach, reach};
@@ -19,6 +19,7 @@ use crate::shards::used_channel;
 models! {
     a_suspended_send_stops_no_other_sender, 1, 10;
     a_suspended_stamped_send_stops_no_other_sender, 1, 10;
+    a_suspended_stamp_stops_no_other_sender, 1, 10;
     a_suspended_visitor_stops_no_other_sender, 1, 10;
     a_suspended_shared_sender_stops_no_other_sender, 1, 10;
     a_suspended_report_stops_no_sender, 1, 10;
@@ -69,6 +70,14 @@ fn beside(work: fn(Ends)) {
 /// Polls a future once, and drops it.
 fn poll_once(future: impl Future) {
     _ = std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop()));
+}
+
+/// The first call opens the lane.
+fn a_suspended_stamp_stops_no_other_sender() {
+    beside(|Ends { mut tx, .. }| {
+        open_with_next_call(&tx);
+        (1..=2).for_each(|value| _ = tx.send_stamped(value).unwrap());
+    });
 }
 
 /// The last two calls find the lane full, unless the receiver has read meanwhile.

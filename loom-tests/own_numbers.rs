@@ -23,8 +23,6 @@ models! {
     a_writer_reserves_beside_the_sweeper, 3, 100;
     a_writer_reads_the_number_that_the_sweeper_has_reserved, 2, 20;
     a_writer_reserves_twice_beside_the_sweeper, 2, 100;
-    a_further_cell_is_claimed_beside_the_receiver, 2, 100;
-    a_further_cell_is_claimed_beside_the_sweeper_and_the_receiver, 2, 100;
     a_shared_sender_stamps_beside_its_receiver, 2, 100;
     a_writer_reserves_beside_the_sweeper_and_its_receiver, 3, 100;
     a_shared_sender_learns_of_the_number_that_the_sweeper_has_reserved, 2, 100;
@@ -136,29 +134,6 @@ fn a_writer_sends_and_waits_beside_the_sweeper_and_its_receiver() {
     let (stamped, _tx) = writer.join().unwrap();
     sweeper.join().unwrap();
     check(&engine, rx, 1, Some(early), &stamped);
-}
-
-/// The receiver's step finds the cell unused, under way, or with its number.
-fn a_further_cell_is_claimed_beside_the_receiver() {
-    let engine = engine(4, 2);
-    let (mut tx, mut rx) = used_channel(&engine);
-    let first = tx.send_stamped(1).unwrap();
-    let writer = stamp(tx, [2]);
-    let early = rx.try_recv().unwrap();
-    let ([second], _tx) = writer.join().unwrap();
-    check(&engine, rx, 1, Some(early), &[(first, 1), second]);
-}
-
-fn a_further_cell_is_claimed_beside_the_sweeper_and_the_receiver() {
-    let engine = engine(4, 2);
-    let (mut tx, mut rx) = used_channel(&engine);
-    let first = tx.send_stamped(1).unwrap();
-    tx.send(2).unwrap();
-    let (writer, sweeper) = (reserve_beside(tx), sweep_beside(&engine));
-    let early = rx.try_recv().unwrap();
-    let mut tx = writer.join().unwrap();
-    sweeper.join().unwrap();
-    check(&engine, rx, 1, Some(early), &[(first, 1), (tx.stamped().unwrap(), 2)]);
 }
 
 /// The sender claims under its lock, or finds the shard held and waits in its queue. The receiver may be parked.

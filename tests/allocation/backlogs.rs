@@ -1,7 +1,9 @@
 //! The memory of inboxes: little while a receiver is idle, bounded by its lanes while it is stuck, and returned after a
 //! rare backlog and after ends are dropped.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Waker};
 
 use mainspring::{Broadcaster, Engine, Group, Merge, Receiver, parts};
 
@@ -271,16 +273,68 @@ fn memory_returns_after_ends_are_dropped() {
 }
 
 #[test]
-fn a_backlog_of_stamped_messages_leaves_only_small_spares() {
-    let (mut tx, mut rx) = Engine::new().channel::<u8>();
+fn the_cells_of_a_lane_follow_its_largest_backlog_of_stamps() {
+    let (mut tx, mut rx) = Engine::builder().capacity(1 << 16).build().unwrap().channel::<u8>();
     let mut round = |len| {
         (0..len).for_each(|_| _ = tx.send_stamped(0).unwrap());
         assert_eq!(read_all(&mut rx), len);
     };
     [1, 8, 8].into_iter().for_each(&mut round);
-    let bytes = kept_by(|| [1000, 1].into_iter().for_each(&mut round));
-    assert!(bytes < 1100, "{bytes} bytes");
-    assert_eq!(asked_by(|| (1..=8).for_each(&mut round)), (0, 0));
+    assert_eq!(asked_by(|| (0..10_000).for_each(|_| round(8))), (0, 0));
+
+    // The rings have 64, 256 and 1,024 cells.
+    let bytes = kept_by(|| [500, 1].into_iter().for_each(&mut round));
+    assert!(bytes < 8 * 1400, "{bytes} bytes");
+    assert_eq!(asked_by(|| (1..=500).for_each(&mut round)), (0, 0));
+}
+
+#[test]
+fn a_lane_that_stamps_now_and_then_takes_no_memory_for_that() {
+    let (mut tx, mut rx) = Engine::new().channel::<u8>();
+    let mut round = |is_stamped| {
+        tx.send_batch([0; 5]).unwrap();
+        if is_stamped {
+            _ = tx.send_stamped(0).unwrap()
+        } else {
+            tx.send(0).unwrap()
+        }
+        assert_eq!(read_all(&mut rx), 6);
+    };
+    (0..1000).for_each(|_| round(false));
+    assert!(kept_by(|| (0..1000).for_each(|_| round(true))) <= 0);
+}
+
+#[test]
+fn a_prefaulted_lane_opens_and_fills_without_an_allocation() {
+    let (tx, mut rx) = Engine::new().options::<u8>().prefault().channel().unwrap();
+    let mut senders = [tx.clone(), tx];
+    let asked = asked_by(|| {
+        for tx in &mut senders {
+            (0..1024).for_each(|_| _ = tx.send_stamped(0).unwrap());
+            assert_eq!(read_all(&mut rx), 1024);
+        }
+    });
+    assert!(senders.iter().all(parts::is_open));
+    assert_eq!(asked, (0, 0));
+}
+
+#[test]
+fn many_prefaulted_broadcasters_wait_for_a_member_without_an_allocation() {
+    let engine = Engine::new();
+    let group = engine.options::<u8>().capacity(1).prefault().group().unwrap();
+    let _stuck = group.subscribe();
+    let mut feeds = Vec::from_iter((0..40).map(|_| group.broadcaster()));
+    feeds.iter_mut().for_each(|feed| feed.send(0).unwrap());
+    let mut waits = Vec::from_iter(feeds.iter_mut().map(|feed| feed.send_async(0)));
+    let mut cx = Context::from_waker(Waker::noop());
+    let mut park = |wait: &mut _| {
+        // A task yields before it parks.
+        (0..3).for_each(|_| assert!(Future::poll(Pin::new(&mut *wait), &mut cx).is_pending()));
+    };
+    park(&mut waits[0]);
+    // The list of the sweeper grows. A task can sweep, but no hot thread does.
+    parts::sweep(&engine);
+    assert_eq!(asked_by(|| waits[1..].iter_mut().for_each(park)), (0, 0));
 }
 
 #[test]

@@ -35,6 +35,7 @@ mod lane {
 mod dispatcher {
     mod fairness;
     mod reservations;
+    mod stamps;
 }
 
 /// Which thread runs a pass, and what a held shard delays.
@@ -113,6 +114,7 @@ mod follow {
 
 /// The engine as a whole: its order, random schedules, and many features at once.
 mod whole {
+    mod gateways;
     mod mixed;
     mod model;
     mod promises;

@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use mainspring::parts::{is_open, open_with_next_call};
 use mainspring::{Engine, Progress, Sender, Seq};
 
 use crate::scene::{CAPACITY, Message};
@@ -47,6 +48,15 @@ pub(crate) const CALLS: &[Named] = &[
         of_sender(ends.tx, |tx| tx.send_stamped(OWN))
     }),
     ("send_stamped with timestamps", |ends| of_sender(ends.tx, |tx| tx.send_stamped(OWN))),
+    ("the send_stamped that opens its lane", |ends| {
+        open_with_next_call(&ends.tx);
+        of_sender(ends.tx, |tx| tx.send_stamped(OWN))
+    }),
+    ("a stamp", |ends| of_sender(opened(ends.tx), |tx| tx.send_stamped(OWN))),
+    ("a stamp with timestamps", |ends| of_sender(opened(ends.tx), |tx| tx.send_stamped(OWN))),
+    ("a stamp of a SharedSender", |ends| {
+        of_sender(opened(ends.tx).into_shared(), |tx| tx.send_stamped(OWN))
+    }),
     ("the first send_stamped of a clone", |ends| of_clone(ends.tx, |tx| tx.send_stamped(OWN))),
     ("send_stamped_async", |ends| of_sender(ends.tx, |tx| poll_once(tx.send_stamped_async(OWN)))),
     ("stamped", |ends| of_sender(with_message(ends.tx), Sender::stamped)),
@@ -97,6 +107,15 @@ fn beside_message<R: 'static>(ends: Ends, call: fn(&mut Ends) -> R) -> Call {
 
 fn with_message(mut tx: Sender<Message>) -> Sender<Message> {
     tx.send(OWN).unwrap();
+    tx
+}
+
+/// Beside a receiver that polls, the call that should open the lane can find the shard held.
+fn opened(mut tx: Sender<Message>) -> Sender<Message> {
+    while !is_open(&tx) {
+        open_with_next_call(&tx);
+        tx.send_stamped(OWN).unwrap();
+    }
     tx
 }
 

@@ -2,6 +2,7 @@
 //!
 //! The writers of open lanes claim numbers also while the shard is held. So the holder *claims first, and then looks*.
 //! After it has claimed or read a number, each stamp below that is in its cell. It hands these out before its own run.
+//! A mark has no run, and so needs no look.
 //!
 //! ```text
 //!   cells of lane A    11  13  15      ──▶  a masked run for A's receiver: 11, 13, 15
@@ -13,18 +14,17 @@
 //!
 //! **Each look reads all open lanes.** A lane closes when a number of looks have found it silent, so each stamp pays
 //! for a bounded number of reads. The holder also closes the lane of a writer that is slow to finish its claim, and
-//! numbers that message itself. It closes all lanes before it revokes a sender, removes a receiver, leaves its lanes to
-//! another shard, or ends the engine.
+//! numbers that message itself. It closes all lanes before it revokes a sender, removes a receiver, unites two shards,
+//! or ends the engine.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use super::Dispatcher;
 use super::destinations::{Destinations, Route};
-use super::source::SourceKind;
-use super::{Dispatcher, OwnRun};
 use crate::engine::board::{Claim, Claims};
 use crate::engine::clock::ClockCell;
-use crate::engine::lane::{Inbox, LaneState, Opening, Run};
+use crate::engine::lane::{LaneState, Opening, Run};
 use crate::sync::{Arc, SILENT_LOOKS_MIN, SILENT_READS, STAMP_POLLS, pause, shrink_list};
 
 /// The open lanes of a shard.
@@ -52,6 +52,16 @@ impl OpenLanes {
     #[inline(always)]
     pub(super) fn is_empty(&self) -> bool {
         self.lanes.is_empty()
+    }
+
+    pub(super) fn add(&mut self, state: Arc<LaneState>, route: Route) {
+        self.lanes.push(OpenLane {
+            state,
+            route,
+            stamps_end: 0,
+            silent_looks: 0,
+            is_closed: false,
+        });
     }
 
     /// Allocates the memory for so many lanes in all.
@@ -111,7 +121,7 @@ impl OpenLanes {
 
     /// Whether another lane than this one has.
     #[inline(always)]
-    fn find_other_stamps(&self, own: &LaneState) -> bool {
+    pub(super) fn find_other_stamps(&self, own: &LaneState) -> bool {
         self.lanes.iter().any(|lane| !std::ptr::eq(&*lane.state, own) && lane.state.has_stamps())
     }
 
@@ -244,7 +254,7 @@ impl OpenLane {
 /// Waits for a moment, as far as `polls` allows, while the next message of a lane is a stamp whose claim is under way.
 /// True if it still is: the writer may be suspended.
 #[inline]
-fn is_stuck(lane: &LaneState, polls: &mut u32) -> bool {
+pub(super) fn is_stuck(lane: &LaneState, polls: &mut u32) -> bool {
     while lane.is_stamp_under_way() {
         if *polls == 0 {
             return true;
@@ -262,17 +272,6 @@ impl Dispatcher {
         self.sequencer.has_open_lanes()
     }
 
-    /// Adds a lane whose writer has won the reservation that opens it.
-    pub(super) fn add_open_lane(&mut self, id: usize) {
-        let source = &self.sources[id];
-        let SourceKind::Lane { route: Some(route), .. } = source.kind else {
-            unreachable!("no writer reserves after its receiver was removed")
-        };
-        let state = source.state.clone();
-        let lane = OpenLane { state, route, stamps_end: 0, silent_looks: 0, is_closed: false };
-        self.sequencer.open_lanes.lanes.push(lane);
-    }
-
     /// Hands out all stamps, and numbers the messages of writers that are stuck in their claims.
     #[inline(never)]
     pub(super) fn serve_open_lanes(&mut self) {
@@ -280,51 +279,6 @@ impl Dispatcher {
         self.has_lifted_floor |= self.hand_out_claims(claims, false);
         let mut polls = STAMP_POLLS;
         self.close_lanes(|lane| is_stuck(lane, &mut polls));
-    }
-
-    /// Runs the step of a lane beside open ones. The caller is the lane's receiver, and has read its inbox.
-    ///
-    /// Returns the run if there is nothing but one stamp of that lane. Otherwise all runs go to the inboxes.
-    #[inline]
-    pub(super) fn step_beside_stamps(&mut self, lane: &LaneState, inbox: &Inbox) -> Option<OwnRun> {
-        let (tail, has_ended) = lane.published();
-        if !lane.is_next_stamped() {
-            self.step_plain_lane(lane, tail, has_ended);
-            return None;
-        }
-
-        let only_stamp = lane.only_stamp();
-        if only_stamp.is_none() && is_stuck(lane, &mut { STAMP_POLLS }) {
-            self.close_lanes(|other| std::ptr::eq(other, lane));
-            self.sequencer.publish(0);
-            return None;
-        }
-
-        // The stamp first: each lower one was announced before its claim.
-        let only_stamp = only_stamp.or_else(|| lane.only_stamp());
-        let Self { sequencer, destinations, .. } = self;
-        let Some(seq) = only_stamp.filter(|_| !sequencer.open_lanes.find_other_stamps(lane)) else {
-            sequencer.hand_out_stamps(sequencer.now(), destinations);
-            return None;
-        };
-        sequencer.open_lanes.begin_look();
-        inbox.set_last_seq(seq);
-        lane.set_assigned(lane.assigned_relaxed() + 1, seq);
-        sequencer.finish_look(seq);
-        Some(OwnRun { len: 1, first_seq: seq })
-    }
-
-    /// Runs a turn for the messages before `tail`, which are no stamps, unless they need a pass.
-    #[inline(never)]
-    fn step_plain_lane(&mut self, lane: &LaneState, tail: u64, has_ended: bool) {
-        let len = tail.saturating_sub(lane.assigned_relaxed());
-        // The marks after the tail: a mark that was submitted before one of these messages has a lower number.
-        let needs_pass = has_ended || lane.refuses_fast_path(len) || self.board.marks.has_pending();
-        if let Some(id) = lane.id().filter(|_| len > 0 && !needs_pass) {
-            self.turns().assign_up_to(id as usize, tail);
-            self.served.push(id as usize);
-            self.sequencer.publish(0);
-        }
     }
 
     /// Closes all lanes, outside of a pass.

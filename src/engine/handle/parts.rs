@@ -103,6 +103,17 @@ pub fn is_shard_held<T>(receiver: &crate::Address<T>) -> bool {
     receiver.shard.try_query(|_| ()).is_none()
 }
 
+/// Unites the shards of two receivers, and runs `work` before the pass that follows.
+pub fn unite_and<T, R>([one, other]: [&crate::Address<T>; 2], work: impl FnOnce() -> R) -> R {
+    let _united = one.shard.unite(&other.shard);
+    work()
+}
+
+/// Keeps how far the shard of a receiver has handed everything out, as a waiter does before it parks.
+pub fn keep_handed_out<T>(receiver: &crate::Address<T>) {
+    receiver.shard.keep_handed_out();
+}
+
 /// Runs a pass of each shard, also of those without work. True if a pass did something.
 pub fn pass_each_shard(engine: &Engine) -> bool {
     engine

@@ -1,4 +1,4 @@
-//! When a receiver pauses for a shared sender.
+//! When a receiver pauses for a shared sender, or for stamps.
 
 use std::task::Waker;
 use std::time::Duration;
@@ -37,6 +37,14 @@ fn a_receiver_does_not_pause_if_the_next_burst_has_gathered() {
         pauses_in(&[10, next], |value| tx.send(value).unwrap(), &mut rx)
     });
     assert_eq!(pauses, [1, 0]);
+}
+
+#[test]
+fn a_thread_that_stamps_bursts_to_itself_never_pauses() {
+    let (mut tx, mut rx) = Engine::new().channel();
+    let bursts = [20, 1, 5, 100, 1, 1, 30];
+    assert_eq!(pauses_in(&bursts, |value| _ = tx.send_stamped(value).unwrap(), &mut rx), 0);
+    assert!(parts::is_open(&tx));
 }
 
 #[test]

@@ -37,7 +37,6 @@ fn a_batch_has_the_plain_message_behind_a_stamped_one() {
     }
 }
 
-/// A sender that is ahead adds its messages to one reservation. Each other step ends or interrupts that.
 #[test]
 fn a_backlog_keeps_its_numbers_among_other_events() {
     let mut random = fastrand::Rng::with_seed(85);

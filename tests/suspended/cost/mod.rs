@@ -4,5 +4,6 @@
 //! These tests belong with those of `tests/engine/cost`. They stand here because that program also runs under
 //! sanitizers, whose code cannot be stepped.
 
+mod open_lanes;
 mod peaks;
 mod waiters;

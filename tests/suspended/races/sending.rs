@@ -7,7 +7,7 @@ use mainspring::{
 };
 
 use super::history::{Attempt, Id, Message, READER, Span, Wait};
-use super::plan::{Action, Age, Handle};
+use super::plan::{Action, Age, Handle, Passes};
 use super::round::{Round, block_on};
 use super::scheduler::{Job, pause};
 use crate::calls::poll_once;
@@ -187,8 +187,15 @@ impl Caller<'_> {
 
     /// Runs before the race, and so must not block.
     fn prepare(self, mut source: Source) -> Source {
-        if self.age == Age::Used {
-            self.attempt(0, |message| source.try_send(message));
+        // Half of the used senders have an open lane in the race, where the drive has such lanes.
+        let opens = self.round.plan.passes == Passes::Callers && self.call.is_multiple_of(2);
+        match &mut source {
+            _ if self.age != Age::Used => {}
+            Source::Sender(tx) if opens => {
+                mainspring::parts::open_with_next_call(tx);
+                self.attempt(0, |message| tx.send_stamped(message).is_ok());
+            }
+            source => self.attempt(0, |message| source.try_send(message)),
         }
         source
     }
