@@ -184,3 +184,37 @@ fn the_clock_of_an_event_includes_the_pass_of_its_own_call() {
     ];
     replay(setup, &ops);
 }
+
+/// Goal: a receiver is not caught up beyond a reservation that may be its own. Method: by hand, an outbox unites two
+/// shards. A full lane to one receiver reserves its numbers, and the other receiver gets a message without a number.
+#[test]
+fn a_reservation_for_a_neighbour_limits_a_receiver_with_an_unread_message() {
+    let setup = Setup { capacity: 1, inbox: 1, callers: true, start: 0, settle: false, ending: 0 };
+    let (sender, send) = (Op::Sender { rx: 0 }, Op::Send { tx: 1 });
+    let ops = [
+        Op::Receiver { boxed: false, capacity: 2, inbox: 1 },
+        sender,
+        Op::Outbox,
+        sender,
+        Op::Add { out: 0, rx: 0 },
+        sender,
+        sender,
+        Op::Receiver { boxed: false, capacity: 1, inbox: 1 },
+        Op::Remove { out: 0, target: 0 },
+        sender,
+        sender,
+        Op::Add { out: 0, rx: 0 },
+        Op::Add { out: 0, rx: 1 },
+        sender,
+        Op::OutTrySend { out: 0, target: 1, stray: true },
+        Op::Send { tx: 2 },
+        send,
+        Op::TryRecv { rx: 1 },
+        send,
+        send,
+        Op::OutSend { out: 0, target: 2 },
+        Op::CaughtUpTo { rx: 1 },
+        Op::TryRecv { rx: 1 },
+    ];
+    replay(setup, &ops);
+}
