@@ -1,6 +1,8 @@
 //! What the order costs a single message, on one thread: each message is received before the next one is sent.
 //! `cargo perf ordered` compares the same uses with other crates.
 //!
+//! - *hello* differs. It is the README's program as a stream: another thread calls `send_stamped` on two channels in
+//!   turn, and this one reads their merge.
 //! - *senders*: the senders of one receiver take turns, by their number.
 //! - *progress*: the receiver publishes its progress. *events*: it receives by the call that also reports the clock.
 //! - *merge*: the channels of a merge take turns, by their number.
@@ -23,7 +25,17 @@ mod ordered {
     use criterion::{Bencher, BenchmarkId, Criterion, criterion_group};
     use mainspring::{Engine, Merge, Sender, Seq};
 
-    criterion_group!(benches, senders, progress, events, merge, members, stages, clock_waiter);
+    criterion_group!(
+        benches,
+        hello,
+        senders,
+        progress,
+        events,
+        merge,
+        members,
+        stages,
+        clock_waiter
+    );
 
     /// Measures a send by the next of these senders, and `receive`.
     fn in_turn<R>(
@@ -36,6 +48,23 @@ mod ordered {
             let turn = turns.next().expect("there is a sender");
             senders[turn].send(1).expect("the receiver is there");
             receive()
+        });
+    }
+
+    fn hello(c: &mut Criterion) {
+        c.bench_function("hello", |b| {
+            let engine = Engine::new();
+            let ((mut orders, of_orders), (mut cancels, of_cancels)) =
+                (engine.channel::<u64>(), engine.channel());
+            let mut all = Merge::<u64>::new([of_orders, of_cancels]).expect("they have one engine");
+            let gateway = thread::spawn(move || {
+                while orders.send_stamped(1).is_ok() && cancels.send_stamped(1).is_ok() {}
+            });
+
+            b.iter(|| all.recv().expect("the gateway goes on"));
+
+            drop(all);
+            gateway.join().expect("it does not panic");
         });
     }
 

@@ -12,6 +12,7 @@
 //! | `rtrb`, `disruptor` | rings, which leave the `waiting` to their users |
 //! | `broadcasts`, `select` | one sender to several receivers, and several channels to one |
 //! | `sequencers`, `clocked_dispatch` | total orders |
+//! | `gateways` | senders that wait for the sequence number of each message |
 //! | `work_queues` | several receivers that share the messages of one channel |
 //! | `states` | cells that hold the newest value |
 //! | `singles` | a progress, merges, groups and stages, for single messages |
@@ -25,6 +26,7 @@ mod channels;
 mod clocked_dispatch;
 mod disruptor;
 mod ends;
+pub(crate) mod gateways;
 mod id;
 mod mainspring;
 mod rtrb;
@@ -181,11 +183,6 @@ pub(crate) trait Order: Contender {
         load: &Load,
         receivers: usize,
     ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>>;
-}
-
-/// A channel whose sender learns the sequence number of each message before its send returns.
-pub(crate) trait Stamped: Contender {
-    fn stamped<T: Message>(&self, load: &Load) -> (impl Sender<T>, impl Receiver<T>);
 }
 
 /// A total order that is split by key among [`WORKERS`] threads, and restored for one receiver.

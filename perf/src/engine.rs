@@ -69,10 +69,21 @@ const ENGINE: Cases = &[
 
 #[rustfmt::skip]
 const ORDERED: Cases = &[
+    (case("hello"), "the README's program as a stream; the peer has no order", &[Select]),
+    (case("hello-batches"), "the same, read in batches", &[Select]),
+    (case("hello-watched"), "the same with a progress for each input", &[Select]),
+    (case("hello-mixed"), "the same with plain messages on one channel", &[Select]),
+    (case("gateways-4"), "four threads stamp into one merge", &[Select]),
+    (case("hello-shared"), "one thread with `SharedSender`s; the peer counts under a mutex", &[MutexCrossbeam]),
+    (case("gateways-shared"), "the same with two threads", &[MutexCrossbeam]),
+    (case("gateway-tasks"), "four tasks stamp into one merge; the peer has a `select!`", &[TokioMpsc]),
+    (case("gateway-tasks-shared"), "the same with `SharedSender`s", &[TokioMpsc]),
+    (case("stamped"), "`send_stamped` to another thread", &[Disruptor]),
+    (case("stamped-trip").per(TRIP), "a stamped request and its answer", &[Plain]),
+    (case("stamped-crowd"), "1,000 senders stamp one message each", &[Plain]),
     (case("two-senders"), "two senders take turns", &[Crossbeam]),
     (case("progress"), "the receiver publishes its progress; the peer stores it in an atomic", &[Crossbeam]),
     (case("events"), "`try_recv_event`; the peer has no clock", &[Crossbeam]),
-    (case("hello"), "the README's program as a stream; the peer has no order", &[Select]),
     (case("merge-2"), "a merge of two channels", &[Select]),
     (case("merge-32"), "a merge of 32 channels", &[Select]),
     (case("merge-tasks"), "a request to an actor that reads two channels, and its answer", &[TokioMpsc]),
@@ -81,7 +92,6 @@ const ORDERED: Cases = &[
     (case("group-visit"), "a member joins 100 others for one message", &[TokioBroadcast]),
     (case("polled-stages"), "three stages; the peer chains three channels", &[Crossbeam]),
     (case("stage-trip").per(TRIP), "a round trip through a stage on another thread", &[Crossbeam]),
-    (case("stamped"), "`send_stamped` to another thread; the peer counts under a mutex", &[MutexCrossbeam]),
     (case("workers"), "a job for four tasks that share a receiver, and its answer", &[AsyncChannel]),
     (case("beside-clock").setting(BESIDE_WAITER), "a stream, while a thread waits for the clock", &[]),
 ];

@@ -6,6 +6,7 @@
 //! | `flow` | the threads of a stream, which most scenarios share |
 //! | `streams`, `groups` | throughput to one receiver each, and to a group |
 //! | `orders` | throughput with sequence numbers: total orders, marks and states |
+//! | `gateways` | senders that wait for the sequence number of each message |
 //! | `trips`, `wakeups`, `under_load` | latencies |
 //! | `disturbed`, `background` | a stream beside a disturbance, and the threads that disturb |
 //! | `suspended` | a latency beside a thread that is suspended; Linux only |
@@ -23,6 +24,7 @@ mod background;
 mod bystander;
 mod disturbed;
 mod flow;
+mod gateways;
 mod groups;
 mod mesh;
 mod orders;

@@ -35,7 +35,9 @@ fn rows(scenario: &str) -> usize {
         "idle-wakeup" => 3 * 10,
         "latency-under-load" => 4 * 5 * 12,
         "bystander" => 2,
-        "own-channels" | "stamped" => 2,
+        "own-channels" | "stamped-crowd" | "gateway-tasks" | "gateway-tasks-shared" => 2,
+        "hello" | "gateways-4" | "stamped" => 3,
+        "hello-batches" | "hello-watched" | "hello-mixed" | "hello-shared" | "gateways-shared" => 2,
         "suspended-neighbour" => 3 * 2 * 2,
         "marks" => 2 * 3,
         "publishes" => 3 * (4 + 2 * 2),
@@ -52,8 +54,8 @@ fn rows(scenario: &str) -> usize {
         "funnels" | "funnels-shared" | "smol-funnels-shared" => 4 * 4,
         "mesh" | "mesh-shared" | "smol-mesh" => 2 * 4,
         "two-senders" | "progress" | "events" | "merge-2" | "merge-32" | "merge-tasks" => 2,
-        "hello" | "polled-broadcast" | "chat" | "group-visit" | "polled-stages" | "workers" => 2,
-        "stage-trip" | "beside-clock" => 2 * 2,
+        "polled-broadcast" | "chat" | "group-visit" | "polled-stages" | "workers" => 2,
+        "stage-trip" | "stamped-trip" | "beside-clock" => 2 * 2,
         other => panic!("{other} is new"),
     }
 }
@@ -70,7 +72,7 @@ fn each_scenario_has_its_rows() {
     let scenarios = list.lines().take_while(|line| !line.is_empty());
     let scenarios = scenarios.filter(|line| !line.starts_with(' '));
     let names: Vec<_> = scenarios.filter_map(|line| line.split_whitespace().next()).collect();
-    assert_eq!(names.len(), 66 + 2 * usize::from(cfg!(target_os = "linux")), "{list}");
+    assert_eq!(names.len(), 76 + 2 * usize::from(cfg!(target_os = "linux")), "{list}");
     for name in names {
         let start = format!("| {name} ");
         let found = tables.lines().filter(|line| line.starts_with(&start)).count();

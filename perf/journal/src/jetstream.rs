@@ -180,7 +180,7 @@ impl Target {
         let time = stream_through(
             self.writer(folder)?,
             count,
-            |it| Small::new(it, SIZE),
+            |tx, index| tx.send(Small::new(index, SIZE)).is_ok(),
             |it| index_of(it),
         )?;
         Ok(rate(count, time))

@@ -53,7 +53,7 @@ pub(crate) fn timed(work: impl FnOnce() -> Result) -> Result<Duration> {
     work().map(|()| began.elapsed())
 }
 
-fn start<T: Send + 'static>(
+pub(crate) fn start<T: Send + 'static>(
     folder: &Path,
     codec: impl Codec<T>,
 ) -> Result<(Journal<T>, Sender<T>)> {
@@ -79,15 +79,16 @@ fn read_all<T: 'static>(
     })
 }
 
+/// Times a stream up to a reader. `send` sends the record with an index, and returns whether it has succeeded.
 pub(crate) fn stream_through<T: Send + 'static>(
     (journal, mut sender): (Journal<T>, Sender<T>),
     count: usize,
-    make: impl Fn(usize) -> T + Send + 'static,
+    send: impl Fn(&mut Sender<T>, usize) -> bool + Send + 'static,
     index: impl Fn(&T) -> usize,
 ) -> Result<Duration> {
     let mut reader = journal.read_after(Seq::ZERO)?;
     let time = timed(|| {
-        thread::spawn(move || (0..count).try_for_each(|index| sender.send(make(index))));
+        thread::spawn(move || (0..count).all(|index| send(&mut sender, index)));
         read_all(&mut reader, count, index)
     })?;
     journal.close()?;
@@ -156,8 +157,8 @@ pub(crate) struct Ours<P>(pub(crate) PhantomData<P>);
 
 impl<P: Payload> Log for Ours<P> {
     fn stream(&self, folder: &Path, size: usize, count: usize) -> Result<Duration> {
-        let make = move |index| P::new(index, size);
-        stream_through(start(folder, P::codec())?, count, make, |it| index_of(it.as_ref()))
+        let send = move |tx: &mut Sender<P>, index| tx.send(P::new(index, size)).is_ok();
+        stream_through(start(folder, P::codec())?, count, send, |it| index_of(it.as_ref()))
     }
 
     fn one_by_one(&self, folder: &Path, size: usize, count: usize) -> Result<Vec<Duration>> {
@@ -189,6 +190,7 @@ impl Log for OursTyped {
     fn stream(&self, folder: &Path, _size: usize, count: usize) -> Result<Duration> {
         let order =
             |id| Order { id, account: 7, symbol: *b"ABCD", is_buy: true, price: 1250, size: 10 };
-        stream_through(start(folder, Postcard)?, count, order, |order| order.id)
+        let send = move |tx: &mut Sender<_>, id| tx.send(order(id)).is_ok();
+        stream_through(start(folder, Postcard)?, count, send, |order| order.id)
     }
 }

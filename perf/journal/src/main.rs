@@ -22,8 +22,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use gauge::{Better, Measure, Probe, Sample, Tally};
+use mainspring::Sender;
 
-use logs::{Log, Ours, OursTyped};
+use logs::{Log, Ours, OursTyped, Payload, index_of, start, stream_through};
 use peers::{Bare, Okaywal, RaftEngine};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
@@ -54,6 +55,18 @@ const SMALL: &dyn Log = &Ours::<[u8; 64]>(PhantomData);
 const LARGE: &dyn Log = &Ours::<[u8; 1024]>(PhantomData);
 const VECTORS: &dyn Log = &Ours::<Vec<u8>>(PhantomData);
 
+/// The journal, whose sender waits for the sequence number of each message, as a gateway does.
+struct OursStamped;
+
+impl Log for OursStamped {
+    fn stream(&self, folder: &Path, size: usize, count: usize) -> Result<Duration> {
+        let send = move |tx: &mut Sender<[u8; 64]>, index| {
+            tx.send_stamped(Payload::new(index, size)).is_ok()
+        };
+        stream_through(start(folder, <[u8; 64]>::codec())?, count, send, |it| index_of(it))
+    }
+}
+
 #[derive(Clone, Copy)]
 enum Kind {
     Stream,
@@ -72,6 +85,7 @@ struct Trial {
 
 const TRIALS: &[Trial] = &[
     Trial::new("stream of 64 bytes, records/s", Kind::Stream, 64, SMALL, STREAMS),
+    Trial::new("stream of 64 bytes by `send_stamped`", Kind::Stream, 64, &OursStamped, BARE),
     Trial::new("stream of 1 KiB, records/s", Kind::Stream, 1024, LARGE, STREAMS),
     Trial::new("stream of a `Vec` of 64 bytes in `Raw`", Kind::Stream, 64, VECTORS, BARE),
     Trial::new("stream of a struct in `Postcard`", Kind::Stream, 64, &OursTyped, BARE),

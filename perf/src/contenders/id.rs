@@ -35,6 +35,8 @@ contenders! {
         "mainspring with a dispatcher thread that parks when idle (Drive::Thread, Idle::Park)";
     Yield: mainspring::Mainspring = "mainspring-yield" in "mainspring",
         "mainspring with a dispatcher thread that yields when idle (Drive::Thread, Idle::Yield)";
+    Plain: gateways::Plain = "mainspring-plain" in "mainspring",
+        "mainspring with send in place of send_stamped, so that its channels have no common order of arrival";
     Crossbeam: channels::Crossbeam = "crossbeam-channel" in "crossbeam-channel",
         "crossbeam_channel::bounded, one channel for each receiver";
     Select: select::Select = "crossbeam-select" in "crossbeam-channel",

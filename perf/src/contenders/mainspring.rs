@@ -1,7 +1,5 @@
 //! Mainspring: each run has its own engine, with the drive that the load asks for.
 
-use std::hint::black_box;
-
 use mainspring::{
     Address, Broadcaster, Builder, Drive, Engine, Event, Follower, Forwarder, GroupTarget, Merge,
     Outbox, Reading, Target,
@@ -12,7 +10,7 @@ use super::states::{Publisher, Reader, State};
 use super::{
     Addressed, Broadcast, Choice, Choose, Clock, Clocked, Closed, Contender, FanIn, GROUP_SIZE,
     Group, Mark, Marks, Merged, Order, Ordered, OrderedReceiver, Pair, Receiver, Reorder, Router,
-    SENDERS, Sender, Shape, Stages, Stamped, WORKERS, sequencers,
+    SENDERS, Sender, Shape, Stages, WORKERS, sequencers,
 };
 use crate::failure::{Failure, Result};
 use crate::load::Load;
@@ -204,24 +202,6 @@ fn forward<T: Message>(
             Event::Clock(seq) => output.advance(seq).map_err(|_| Closed)?,
             _ => {}
         }
-    }
-}
-
-impl Stamped for Mainspring {
-    fn stamped<T: Message>(&self, _: &Load) -> (impl Sender<T>, impl Receiver<T>) {
-        let (sender, receiver) = self.0.channel::<T>();
-        (StampedSender(sender), receiver)
-    }
-}
-
-/// Sends each message by `send_stamped`.
-pub(super) struct StampedSender<T: Message>(pub(super) mainspring::Sender<T>);
-
-impl<T: Message> Sender<T> for StampedSender<T> {
-    #[inline]
-    fn send(&mut self, value: T) -> Result<(), Closed> {
-        black_box(self.0.send_stamped(value).map_err(|_| Closed)?);
-        Ok(())
     }
 }
 

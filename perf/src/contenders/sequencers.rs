@@ -20,7 +20,7 @@ use super::channels::{Bounded, Crossbeam, hash};
 use super::rtrb::Rtrb;
 use super::{
     Closed, Mark, Marks, Order, Ordered, OrderedReceiver, Pair, Receiver, Reorder, SENDERS, Sender,
-    Stamped, WORKERS, waiting,
+    WORKERS, waiting,
 };
 use crate::failure::{Failure, Result};
 use crate::load::Load;
@@ -41,16 +41,6 @@ impl<T: Message, R: Receiver<Sequenced<T>>> OrderedReceiver<T> for WithSeq<R> {
     #[inline]
     fn recv_batch(&mut self, max: usize, mut take: impl FnMut(u64, T)) -> Result<usize, Closed> {
         self.0.recv_batch(max, |Sequenced { seq, value }| take(seq, value))
-    }
-}
-
-/// Receives messages, and discards their sequence numbers.
-struct WithoutSeq<R>(R);
-
-impl<T: Message, R: Receiver<Sequenced<T>>> Receiver<T> for WithoutSeq<R> {
-    #[inline]
-    fn recv(&mut self) -> Result<T, Closed> {
-        self.0.recv().map(|message| message.value)
     }
 }
 
@@ -101,11 +91,16 @@ impl<C: Pair + Default> Order for MutexSequencer<C> {
     }
 }
 
-impl Stamped for MutexSequencer<Crossbeam> {
-    fn stamped<T: Message>(&self, load: &Load) -> (impl Sender<T>, impl Receiver<T>) {
-        let (to, receiver) = Crossbeam::mpsc::<Sequenced<T>>(load);
+impl MutexSequencer<Crossbeam> {
+    /// Opens one channel with so many senders.
+    pub(super) fn channel<T: Message>(
+        load: &Load,
+        senders: usize,
+    ) -> (Vec<impl Sender<T>>, crossbeam_channel::Receiver<Sequenced<T>>) {
+        let (to, receiver) = crossbeam_channel::bounded::<Sequenced<T>>(load.capacity);
         let locked = Arc::new(Mutex::new(Locked { last: 0, to: vec![to] }));
-        (OrderedSender { locked, target: 0 }, WithoutSeq(receiver))
+        let sender = |_| OrderedSender { locked: locked.clone(), target: 0 };
+        ((0..senders).map(sender).collect(), receiver)
     }
 }
 

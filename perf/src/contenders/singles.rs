@@ -13,7 +13,7 @@ use tokio::sync::broadcast;
 
 use super::broadcasts::TokioBroadcast;
 use super::channels::Crossbeam;
-use super::mainspring::{Mainspring, StampedSender};
+use super::mainspring::Mainspring;
 use super::select::Select;
 use super::{Closed, Contender, Group, Receiver, Sender};
 use crate::failure::{Failure, Result};
@@ -86,21 +86,19 @@ pub(crate) trait MergeMany: Contender {
         load: &Load,
         channels: usize,
     ) -> Result<(Vec<impl Sender<T>>, impl Inputs<T>)>;
-
-    /// Opens channels whose senders wait for the sequence number of each message. A peer has none, and only sends.
-    fn merge_stamped<T: Message>(
-        &self,
-        load: &Load,
-        channels: usize,
-    ) -> Result<(Vec<impl Sender<T>>, impl Inputs<T>)> {
-        self.merge_many(load, channels)
-    }
 }
 
 /// The receiving ends of several channels.
 pub(crate) trait Inputs<T>: Send + 'static {
     /// Returns a call that waits for a message of any channel. It borrows the ends, as crossbeam's `Select` does.
     fn reader(&mut self) -> impl FnMut() -> Result<T, Closed>;
+
+    /// Receives `count` messages, in batches of at most `max` if the contender has such a call.
+    #[inline]
+    fn read(&mut self, count: u64, _max: usize, mut take: impl FnMut(T)) -> Result<(), Closed> {
+        let mut receive = self.reader();
+        (0..count).try_for_each(|_| receive().map(&mut take))
+    }
 }
 
 impl MergeMany for Mainspring {
@@ -113,22 +111,23 @@ impl MergeMany for Mainspring {
             (0..channels).map(|_| self.0.channel::<T>()).unzip();
         Ok((senders, Merge::<T>::new(receivers).map_err(Failure::set_up)?))
     }
-
-    fn merge_stamped<T: Message>(
-        &self,
-        _: &Load,
-        channels: usize,
-    ) -> Result<(Vec<impl Sender<T>>, impl Inputs<T>)> {
-        let channels = (0..channels).map(|_| self.0.channel::<T>());
-        let (senders, receivers): (_, Vec<_>) =
-            channels.map(|(sender, receiver)| (StampedSender(sender), receiver)).unzip();
-        Ok((senders, Merge::<T>::new(receivers).map_err(Failure::set_up)?))
-    }
 }
 
 impl<T: Message> Inputs<T> for Merge<T> {
     fn reader(&mut self) -> impl FnMut() -> Result<T, Closed> {
         || Receiver::recv(self)
+    }
+
+    #[inline]
+    fn read(&mut self, count: u64, max: usize, mut take: impl FnMut(T)) -> Result<(), Closed> {
+        if max == 1 {
+            return (0..count).try_for_each(|_| Receiver::recv(self).map(&mut take));
+        }
+        let mut left = count as usize;
+        while left > 0 {
+            left -= Receiver::recv_batch(self, max.min(left), &mut take)?;
+        }
+        Ok(())
     }
 }
 

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use super::background::BackgroundThreads;
 use super::{BATCH_RECEIVED, Figures, Load, MESSAGE, flow, per};
 use crate::contenders::states::{Publisher, Reader, State};
-use crate::contenders::{Closed, Marks, Order, OrderedReceiver, Reorder, SENDERS, Sender, Stamped};
+use crate::contenders::{Closed, Marks, Order, OrderedReceiver, Reorder, SENDERS, Sender};
 use crate::failure::{self, Failure, Result};
 use crate::message::{Expected, Message, sender_of, values};
 use crate::thread_group::ThreadGroup;
@@ -155,13 +155,6 @@ fn check<T: Message>(found: &[Tally], each: u64) -> Result<()> {
     failure::check("order", 0, all(|sums| u64::from(sums.disorder != 0)))?;
     failure::check("sum of the numbers' squares", squares, all(|sums| sums.squares))?;
     expected.check(all(|sums| sums.checksums))
-}
-
-/// One sender learns the sequence number of each message, while another thread receives.
-pub(super) fn stamped<C: Stamped, T: Message>(load: &Load) -> Figures {
-    let contender = C::open(load)?;
-    let (sender, receiver) = contender.stamped::<T>(load);
-    flow::stream(vec![sender], receiver, load)
 }
 
 /// Takes sequence numbers without a message: alone, and beside a pair that shares their order.

@@ -2,13 +2,12 @@
 //!
 //! Each message is received before the next one is sent. So it pays for the order alone, where the messages of a
 //! stream share that cost. All scenarios but [`stage_trip`] run on one thread.
-//!
-//! [`hello`] differs: it is a stream between two threads, in which each message takes its sequence number alone.
 
 use std::time::Duration;
 
-use super::{Figures, Load, MESSAGE, flow, per, trips};
+use super::{Figures, Load, flow, trips};
 use crate::contenders::singles::{Chain, Inputs, Members, MergeMany, OpenGroup, Watched};
+use crate::contenders::tasks::TaskSender;
 use crate::contenders::{Closed, FanIn, Pair, Polled, Receiver, Sender};
 use crate::failure::{Failure, Result, check};
 use crate::message::{Expected, Message, values};
@@ -66,38 +65,6 @@ pub(super) fn merge_of<C: MergeMany, T: Message>(load: &Load, channels: usize) -
             Ok(receive()?)
         })
     })
-}
-
-/// The README's program: one thread sends to two channels in turn by `send_stamped`, and another reads their merge.
-pub(super) fn hello<C: MergeMany, T: Message>(load: &Load) -> Figures {
-    let contender = C::open(load)?;
-    let (senders, mut inputs) = contender.merge_stamped::<T>(load, 2)?;
-    let mut senders = InTurn::new(senders);
-    let messages = load.messages_each(1);
-    let expected = Expected::of::<T>([values(0, messages)]);
-
-    let mut threads = ThreadGroup::new(2, load.spin_up);
-    threads.spawn("sender", move |barrier| {
-        (0..WARM_UPS).try_for_each(|_| senders.send(T::of(flow::WARM_UP)))?;
-        barrier.measure_start(|| {
-            flow::send(&mut senders, values(0, messages), 1)?;
-            // The senders outlive the run. A select could report a closed channel while the other still has messages.
-            Ok(Some(senders))
-        })
-    })?;
-    threads.spawn("receiver", move |barrier| {
-        let mut receive = inputs.reader();
-        (0..WARM_UPS).try_for_each(|_| receive().map(drop))?;
-        barrier.measure(|| {
-            let mut sum = 0_u64;
-            for _ in 0..messages {
-                sum = sum.wrapping_add(receive()?.checksum());
-            }
-            expected.check(sum).map(|()| None)
-        })
-    })?;
-    let (took, _senders) = threads.join(load.timeout())?;
-    Ok(vec![per(MESSAGE, took, messages)])
 }
 
 /// Each member of a group polls for each message.
@@ -160,25 +127,38 @@ impl<T> Sender<T> for NoAnswer {
 }
 
 /// Senders that send one message each, in turn.
-struct InTurn<S> {
+#[derive(Clone)]
+pub(super) struct InTurn<S> {
     senders: Vec<S>,
     /// The index of the sender of the next message.
     next: usize,
 }
 
 impl<S> InTurn<S> {
-    fn new(senders: Vec<S>) -> Self {
+    pub(super) fn new(senders: Vec<S>) -> Self {
         Self { senders, next: 0 }
+    }
+
+    #[inline]
+    fn next(&mut self) -> &mut S {
+        let at = self.next;
+        // A division would take as long as a peer's send.
+        self.next = if at + 1 == self.senders.len() { 0 } else { at + 1 };
+        &mut self.senders[at]
     }
 }
 
 impl<T, S: Sender<T>> Sender<T> for InTurn<S> {
     #[inline]
     fn send(&mut self, value: T) -> Result<(), Closed> {
-        let at = self.next;
-        // A division would take as long as a peer's send.
-        self.next = if at + 1 == self.senders.len() { 0 } else { at + 1 };
-        self.senders[at].send(value)
+        self.next().send(value)
+    }
+}
+
+impl<T, S: TaskSender<T>> TaskSender<T> for InTurn<S> {
+    #[inline]
+    fn send(&mut self, value: T) -> impl Future<Output = Result<(), Closed>> + Send {
+        self.next().send(value)
     }
 }
 
@@ -193,7 +173,7 @@ fn poll_each<T: Message>(receivers: &mut [impl Receiver<T>], sent: T) -> Result<
 }
 
 /// Runs `work` on a thread of its own, so that a call that hangs fails the run at its timeout.
-fn on_one_thread(
+pub(super) fn on_one_thread(
     load: &Load,
     work: impl FnOnce(Run<'_>) -> TimedResult<()> + Send + 'static,
 ) -> Figures {
@@ -204,8 +184,8 @@ fn on_one_thread(
 }
 
 /// The messages of a run on one thread.
-struct Run<'a> {
-    barrier: &'a StartBarrier,
+pub(super) struct Run<'a> {
+    pub(super) barrier: &'a StartBarrier,
     messages: u64,
 }
 

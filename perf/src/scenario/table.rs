@@ -9,13 +9,15 @@ use super::bystander::bystander;
 use super::disturbed::{
     beside_clock, churn, parked_neighbours, slow_receiver, thousand_lanes, visits,
 };
+use super::gateways::Reading::{Batches, Singles};
+use super::gateways::{gateway_tasks, gateways, stamped, stamped_crowd, stamped_trip};
 use super::groups::Access::{ByRef, ByValue};
 use super::groups::{broadcast, chosen, staged, work_queue};
 use super::mesh::mesh;
-use super::orders::{log_pipeline, marks, publishes, stamped, total_order};
+use super::orders::{log_pipeline, marks, publishes, total_order};
 use super::polling::{channels, empty_poll, polled_stream, polled_trip};
 use super::singles::{
-    events, group_visit, hello, merge_of, polled_broadcast, polled_stages, progress, stage_trip,
+    events, group_visit, merge_of, polled_broadcast, polled_stages, progress, stage_trip,
     two_senders,
 };
 use super::streams::{many_to_one, merged, pairs, random, same_thread, shared_to_one};
@@ -29,6 +31,7 @@ use super::wakeups::{busy_receiver, idle_wakeup, ping_pong_parked};
 use super::{ALONE, AT_RATE, BATCH, BESIDE_WAITER, Runs, Scenario};
 use crate::contenders::Choice::{ByKey, ByTurn};
 use crate::contenders::Shape::{Diamond, Pipeline};
+use crate::contenders::gateways::Way;
 use crate::contenders::{ContenderId, types};
 use crate::task_group::RuntimeKind::{OneThread, Smol, TwoWorkers};
 
@@ -130,8 +133,6 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(events(), word: Crossbeam)),
     single("merge-2", 200_000, "one thread sends to two channels in turn, and receives from both (Merge)",
         runs!(merge_of(2), word: Select)),
-    single("hello", 200_000, "one thread sends to two channels in turn (send_stamped), another reads both (Merge)",
-        runs!(hello(), word: Select)),
     single("merge-32", 100_000, "merge-2 with 32 channels",
         runs!(merge_of(32), word: Select)),
     single("polled-broadcast", 200_000, "one thread broadcasts a message, and polls three members",
@@ -142,8 +143,26 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(polled_stages(3), word: Crossbeam)),
     single("stage-trip", 30_000, "a round trip through a stage on another thread to the stage behind it; both poll",
         runs!(stage_trip(), word: Crossbeam)),
+    single("hello", 200_000, "one thread sends to two channels in turn (send_stamped), another reads both (Merge)",
+        runs!(gateways(1, 2, Way::Own, Singles), word: Select MutexCrossbeam)),
+    single("hello-batches", 200_000, "hello, read in batches (recv_batch)",
+        runs!(gateways(1, 2, Way::Own, Batches), word: Select)),
+    single("hello-watched", 200_000, "hello, whose inputs publish their progress, as those of a journal do",
+        runs!(gateways(1, 2, Way::Watched, Singles), word: Select)),
+    single("hello-mixed", 200_000, "hello, with plain messages on its second channel",
+        runs!(gateways(1, 2, Way::Mixed, Singles), word: Select)),
+    single("hello-shared", 200_000, "hello, with shared senders (SharedSender)",
+        runs!(gateways(1, 2, Way::Shared, Singles), word: MutexCrossbeam)),
+    single("gateways-shared", 200_000, "hello-shared with two sending threads",
+        runs!(gateways(2, 2, Way::Shared, Singles), word: MutexCrossbeam)),
+    single("gateways-4", 200_000, "four threads send to a channel each (send_stamped), another reads all (Merge)",
+        runs!(gateways(4, 4, Way::Own, Singles), word: Select MutexCrossbeam)),
     single("stamped", 200_000, "one to one; the sender learns the sequence number of each message (send_stamped)",
-        runs!(stamped(), word: MutexCrossbeam)),
+        runs!(stamped(), word: Disruptor Plain)),
+    single("stamped-trip", 30_000, "a round trip through a merge of two channels, by send_stamped both ways",
+        runs!(stamped_trip(), word: Plain)),
+    single("stamped-crowd", 100_000, "one thread sends by each of 1,000 senders (send_stamped), and then receives all",
+        runs!(stamped_crowd(1000), word: Plain)),
     batched("total-order", 1_000_000,
         "four senders, one receiver; the messages have consecutive sequence numbers",
         runs!(total_order(1), any: Thread Yield ReceiverSequencer ORDERS)),
@@ -236,6 +255,10 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(mesh(TOKENS, Lanes, Smol), word: CROWDS)).with_settings(WITH_TOKENS),
     tasks("merge-tasks", 100_000, "20 tasks each ask an actor that reads two channels (Merge; the peer: select!)",
         runs!(merge_tasks(TwoWorkers), word: TokioMpsc)),
+    tasks("gateway-tasks", 200_000, "four tasks send to two channels in turn (send_stamped_async), another reads both",
+        runs!(gateway_tasks(Way::Own, TwoWorkers), word: TokioMpsc)),
+    tasks("gateway-tasks-shared", 200_000, "gateway-tasks, with shared senders (SharedSender)",
+        runs!(gateway_tasks(Way::Shared, TwoWorkers), word: TokioMpsc)),
     tasks("chat", 40_000, "in each of 20 rooms, eight tasks read all lines, and broadcast the next one in turn",
         runs!(chat(TwoWorkers), word: TokioBroadcast)),
     tasks("workers", 100_000, "20 tasks each give one job at a time to four tasks that share a receiver",

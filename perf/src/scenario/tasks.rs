@@ -55,7 +55,8 @@ pub(super) fn funnels<C: Tasks, T: Message>(
     }
 }
 
-fn streams<T: Message>(
+/// Measures the time for one message over these channels.
+pub(super) fn streams<T: Message>(
     channels: Vec<(Vec<impl TaskSender<T>>, impl TaskReceiver<T>)>,
     load: &Load,
     on: RuntimeKind,
