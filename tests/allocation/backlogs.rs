@@ -294,9 +294,9 @@ fn a_lane_that_stamps_now_and_then_takes_no_memory_for_that() {
     let mut round = |is_stamped| {
         tx.send_batch([0; 5]).unwrap();
         if is_stamped {
-            _ = tx.send_stamped(0).unwrap()
+            _ = tx.send_stamped(0).unwrap();
         } else {
-            tx.send(0).unwrap()
+            tx.send(0).unwrap();
         }
         assert_eq!(read_all(&mut rx), 6);
     };
