@@ -75,7 +75,7 @@ fn poll_once(future: impl Future) {
 /// The first call opens the lane.
 fn a_suspended_stamp_stops_no_other_sender() {
     beside(|Ends { mut tx, .. }| {
-        open_with_next_call(&tx);
+        open_with_next_call(&mut tx);
         (1..=2).for_each(|value| _ = tx.send_stamped(value).unwrap());
     });
 }

@@ -244,9 +244,16 @@ fn a_writers_reservation_limits_the_clock_of_its_receiver() {
 
 /// The receiver numbers the message while the writer is about to. Then it has handled all, and calls nothing more.
 fn a_failed_reservation_does_not_limit_the_progress() {
-    must_reach(&["received"]);
     let engine = engine(2, 2);
-    let (tx, mut rx) = used_channel(&engine);
+    progress_follows_the_clock(&engine, used_channel(&engine));
+}
+
+/// Has the receiver try to take a stamped message while its writer is suspended, and then reads its progress.
+pub(crate) fn progress_follows_the_clock(
+    engine: &Engine,
+    (tx, mut rx): (Sender<u64>, Receiver<u64>),
+) {
+    must_reach(&["received"]);
     // Not dropped with the call, since that needs another pass.
     let (progress, tx) = (rx.progress(), Arc::new(Mutex::new(tx)));
     let (writer, mut has_handled) = (tx.clone(), false);

@@ -52,10 +52,6 @@ const SURVIVORS: &[(&str, &str)] = &[
         "lane.waived.publish=Relaxed",
         "the light barrier before it is a fence here, and none in the product",
     ),
-    (
-        "stamps.end.publish=Relaxed",
-        "hidden by the fence after the writer's own claim; it passes on a claim of the sweeper",
-    ),
     ("gate.part.open=Acquire", ORDERS_CLAIMS),
     ("gate.part.open=Release", ORDERS_CLAIMS),
     ("marks.pending.clear=Relaxed", ORDERS_CLAIMS),

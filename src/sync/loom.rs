@@ -109,9 +109,8 @@ pub(crate) fn lock_spinning<T>(mutex: &Mutex<T>) -> Guard<'_, T> {
     mutex.lock()
 }
 
-pub(crate) fn lock_without_parking<T>(mutex: &Mutex<T>) -> Guard<'_, T> {
-    mutex.lock()
-}
+pub(crate) type SpinLock<T> = Mutex<T>;
+pub(crate) type SpinGuard<'a, T> = Guard<'a, T>;
 
 /// Stands in for a futex, by loom's `Notify`: its `park` loses an `unpark` that comes while the thread yields or joins.
 #[derive(Debug, Default)]

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
-use mainspring::{Broadcaster, Engine, Group, Merge, Receiver, parts};
+use mainspring::{Broadcaster, Engine, Group, Merge, Receiver, Sender, parts};
 
 use super::{asked_by, kept_by};
 
@@ -272,20 +272,46 @@ fn memory_returns_after_ends_are_dropped() {
     assert!(each.iter().all(|&bytes| bytes <= 100), "{each:?} bytes stay for each");
 }
 
-#[test]
-fn the_cells_of_a_lane_follow_its_largest_backlog_of_stamps() {
-    let (mut tx, mut rx) = Engine::builder().capacity(1 << 16).build().unwrap().channel::<u8>();
-    let mut round = |len| {
-        (0..len).for_each(|_| _ = tx.send_stamped(0).unwrap());
-        assert_eq!(read_all(&mut rx), len);
-    };
-    [1, 8, 8].into_iter().for_each(&mut round);
-    assert_eq!(asked_by(|| (0..10_000).for_each(|_| round(8))), (0, 0));
+/// Stamps so many messages, and then receives them.
+fn stamp_and_read((tx, rx): &mut (Sender<u8>, Receiver<u8>), len: usize) {
+    (0..len).for_each(|_| _ = tx.send_stamped(0).unwrap());
+    assert_eq!(read_all(rx), len);
+}
 
-    // The rings have 64, 256 and 1,024 cells.
-    let bytes = kept_by(|| [500, 1].into_iter().for_each(&mut round));
-    assert!(bytes < 8 * 1400, "{bytes} bytes");
-    assert_eq!(asked_by(|| (1..=500).for_each(&mut round)), (0, 0));
+/// Returns a channel that has made its first stamped calls, one too few to open its lane.
+fn almost_open_channel() -> (Sender<u8>, Receiver<u8>) {
+    let mut ends = Engine::builder().capacity(1 << 16).build().unwrap().channel();
+    stamp_and_read(&mut ends, 7);
+    assert!(!parts::is_open(&ends.0));
+    ends
+}
+
+#[test]
+fn an_open_lane_keeps_one_ring_of_cells_for_its_largest_backlog() {
+    let mut ends = almost_open_channel();
+    let bytes = kept_by(|| [1, 8].into_iter().for_each(|len| stamp_and_read(&mut ends, len)));
+    assert!(parts::is_open(&ends.0) && bytes < 700, "{bytes} bytes");
+    assert_eq!(asked_by(|| (0..10_000).for_each(|_| stamp_and_read(&mut ends, 8))), (0, 0));
+
+    // The rings have 64, 256 and 1,024 cells, and only the last one stays.
+    let bytes = kept_by(|| stamp_and_read(&mut ends, 500));
+    assert!(bytes <= 8 * 1024, "{bytes} bytes");
+    assert_eq!(asked_by(|| (1..=500).for_each(|len| stamp_and_read(&mut ends, len))), (0, 0));
+}
+
+#[test]
+fn a_lane_that_has_closed_frees_the_cells_of_its_backlog() {
+    let mut ends = almost_open_channel();
+    let bytes = kept_by(|| {
+        stamp_and_read(&mut ends, 500);
+        for _ in 0..1000 {
+            ends.0.send(0).unwrap();
+            assert_eq!(read_all(&mut ends.1), 1);
+        }
+        assert!(!parts::is_open(&ends.0));
+        stamp_and_read(&mut ends, 1);
+    });
+    assert!(bytes < 700, "{bytes} bytes");
 }
 
 #[test]

@@ -49,7 +49,7 @@ pub(crate) const CALLS: &[Named] = &[
     }),
     ("send_stamped with timestamps", |ends| of_sender(ends.tx, |tx| tx.send_stamped(OWN))),
     ("the send_stamped that opens its lane", |ends| {
-        open_with_next_call(&ends.tx);
+        open_with_next_call(&mut ends.tx);
         of_sender(ends.tx, |tx| tx.send_stamped(OWN))
     }),
     ("a stamp", |ends| of_sender(opened(ends.tx), |tx| tx.send_stamped(OWN))),
@@ -113,7 +113,7 @@ fn with_message(mut tx: Sender<Message>) -> Sender<Message> {
 /// Beside a receiver that polls, the call that should open the lane can find the shard held.
 fn opened(mut tx: Sender<Message>) -> Sender<Message> {
     while !is_open(&tx) {
-        open_with_next_call(&tx);
+        open_with_next_call(&mut tx);
         tx.send_stamped(OWN).unwrap();
     }
     tx

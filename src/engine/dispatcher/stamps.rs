@@ -24,7 +24,7 @@ use super::Dispatcher;
 use super::destinations::{Destinations, Route};
 use crate::engine::board::{Claim, Claims};
 use crate::engine::clock::ClockCell;
-use crate::engine::lane::{LaneState, Opening, Run};
+use crate::engine::lane::{Cells, LaneState, Opening, Run, Stamps};
 use crate::sync::{Arc, SILENT_LOOKS_MIN, SILENT_READS, STAMP_POLLS, pause, shrink_list};
 
 /// The open lanes of a shard.
@@ -33,12 +33,15 @@ pub(super) struct OpenLanes {
     lanes: Vec<OpenLane>,
     /// The lanes that have a stamp to hand out: the receiver, the stamp's number, and the index of the lane.
     heads: BinaryHeap<Reverse<(usize, u64, usize)>>,
-    /// Whether a lane is closed or closing.
-    has_closing: bool,
+    /// Whether a lane is closed or closing, or has outgrown a ring of cells.
+    needs_tidying: bool,
 }
 
-struct OpenLane {
-    state: Arc<LaneState>,
+/// The holder's side of an open lane.
+pub(super) struct OpenLane {
+    pub(super) state: Arc<LaneState>,
+    /// The oldest ring that the holder may need.
+    cells: Arc<Cells>,
     route: Route,
     /// Where its stamps ended at the last look.
     stamps_end: u64,
@@ -56,6 +59,7 @@ impl OpenLanes {
 
     pub(super) fn add(&mut self, state: Arc<LaneState>, route: Route) {
         self.lanes.push(OpenLane {
+            cells: state.opened_cells(),
             state,
             route,
             stamps_end: 0,
@@ -94,16 +98,17 @@ impl OpenLanes {
                 lane.silent_looks >= SILENT_LOOKS_MIN && lane.silent_looks * count >= SILENT_READS;
             if (is_due || has_ended) && !lane.is_closed {
                 lane.state.set_opening(Opening::Closing);
-                self.has_closing = true;
+                self.needs_tidying = true;
             }
+            self.needs_tidying |= !is_silent && lane.cells.is_outgrown();
         }
     }
 
     /// Ends a look. Closes the lanes that have ended or have been silent for long, and forgets all closed ones.
     #[inline(always)]
     pub(super) fn finish_look(&mut self) {
-        if self.has_closing {
-            self.forget_closed();
+        if self.needs_tidying {
+            self.tidy();
         }
     }
 
@@ -119,10 +124,16 @@ impl OpenLanes {
         self.lanes.iter().any(|lane| lane.state.has_stamps())
     }
 
-    /// Whether another lane than this one has.
+    /// Returns the holder's side of a lane, if the lane has exactly one stamp that is not handed out.
+    #[inline(always)]
+    pub(super) fn with_one_stamp(&self, state: &LaneState) -> Option<&OpenLane> {
+        state.has_one_stamp().then(|| self.lanes.iter().find(|lane| lane.is(state)))?
+    }
+
+    /// Whether another lane than this one has a stamp now.
     #[inline(always)]
     pub(super) fn find_other_stamps(&self, own: &LaneState) -> bool {
-        self.lanes.iter().any(|lane| !std::ptr::eq(&*lane.state, own) && lane.state.has_stamps())
+        self.lanes.iter().any(|lane| !lane.is(own) && lane.state.has_stamps())
     }
 
     /// Hands out the stamps up to a number that the look covers. Returns the lowest of them.
@@ -137,7 +148,7 @@ impl OpenLanes {
         let Self { lanes, heads, .. } = self;
         let mut lowest = u64::MAX;
         for (index, lane) in lanes.iter().enumerate().filter(|(_, it)| it.has_stamps()) {
-            let mut stamps = lane.state.stamps(lane.stamps_end, clock);
+            let mut stamps = lane.stamps(clock);
             stamps.prefetch();
             if let Some(seq) = stamps.peek().filter(|&seq| seq <= up_to) {
                 heads.push(Reverse((lane.route.destination, seq, index)));
@@ -146,14 +157,14 @@ impl OpenLanes {
         }
 
         while let Some(Reverse((destination, seq, index))) = heads.pop() {
-            let OpenLane { state, route, stamps_end, .. } = &lanes[index];
+            let lane @ OpenLane { state, route, .. } = &lanes[index];
             let rival = heads.peek().filter(|Reverse((other, ..))| *other == destination);
             let until = rival.map_or(up_to, |Reverse((_, seq, _))| seq - 1);
             let writer = destinations.deliver_to(destination);
             // A notice can have a number between two stamps, and its receiver looks for notices only between runs.
             let may_have_gaps = !writer.inbox().notices.has_any();
 
-            let (mut stamps, mut next) = (state.stamps(*stamps_end, clock), Some(seq));
+            let (mut stamps, mut next) = (lane.stamps(clock), Some(seq));
             while let Some(first_seq) = next.filter(|&seq| seq <= until) {
                 let run = stamps.take_run(first_seq, until, may_have_gaps);
                 writer.push(Run { key: route.key, ..run });
@@ -179,7 +190,7 @@ impl OpenLanes {
         clock: &ClockCell,
     ) {
         for lane in self.lanes.iter().filter(|lane| lane.has_stamps()) {
-            let (id, mut stamps) = (lane.id(), lane.state.stamps(lane.stamps_end, clock));
+            let (id, mut stamps) = (lane.id(), lane.stamps(clock));
             while !stamps.have_ended() {
                 match stamps.peek() {
                     Some(last) if last > up_to => break,
@@ -198,13 +209,17 @@ impl OpenLanes {
     }
 
     #[cold]
-    fn forget_closed(&mut self) {
+    fn tidy(&mut self) {
         // Pairs with the fence of a writer: this thread finds its stamp, or the writer finds that the lane is closing.
         fence!("stamps.silent.fence", SeqCst);
-        self.has_closing = false;
+        self.needs_tidying = false;
         self.lanes.retain_mut(|lane| {
-            if lane.is_closed || lane.state.is_open() {
-                return !lane.is_closed;
+            if lane.is_closed {
+                return false;
+            }
+            lane.state.leave_outgrown(&mut lane.cells);
+            if lane.state.is_open() {
+                return true;
             }
             let stays = lane.state.has_stamps();
             lane.state.set_opening(if stays { Opening::Open } else { Opening::Closed });
@@ -214,12 +229,12 @@ impl OpenLanes {
     }
 
     /// Closes the lanes for which `is_due` is true. Returns whether there are any.
-    fn close(&mut self, mut is_due: impl FnMut(&LaneState) -> bool) -> bool {
-        for lane in self.lanes.iter_mut().filter(|lane| is_due(&lane.state)) {
+    fn close(&mut self, mut is_due: impl FnMut(&OpenLane) -> bool) -> bool {
+        for lane in self.lanes.iter_mut().filter(|lane| is_due(lane)) {
             lane.state.set_opening(Opening::Closed);
-            (lane.is_closed, self.has_closing) = (true, true);
+            (lane.is_closed, self.needs_tidying) = (true, true);
         }
-        self.has_closing
+        self.needs_tidying
     }
 
     /// Claims the numbers that the writers of the closed lanes have begun to claim, unless they have won them.
@@ -230,7 +245,7 @@ impl OpenLanes {
         for lane in self.lanes.iter().filter(|lane| lane.is_closed) {
             let mut position = None;
             let last = clock.take_over(|| {
-                position = lane.state.undecided_stamp(clock);
+                position = lane.state.undecided_stamp(&lane.cells, clock);
                 position.map(|_| 1)
             });
             if let Some((start, last)) = position.zip(last) {
@@ -242,6 +257,36 @@ impl OpenLanes {
 
 impl OpenLane {
     #[inline(always)]
+    pub(super) fn is(&self, state: &LaneState) -> bool {
+        std::ptr::eq(&*self.state, state)
+    }
+
+    /// Returns the number of the next message, which is an announced stamp. Waits for a moment while its claim is under
+    /// way, as far as `polls` allows. None if it still is: the writer may be suspended.
+    #[inline]
+    pub(super) fn await_stamp(&self, polls: &mut u32) -> Option<u64> {
+        loop {
+            let seq = self.state.next_stamp(&self.cells);
+            if seq.is_some() || *polls == 0 {
+                return seq;
+            }
+            *polls -= 1;
+            pause();
+        }
+    }
+
+    /// Whether the only stamp is one whose claim does not end while the caller [waits](Self::await_stamp).
+    fn is_stuck(&self, polls: &mut u32) -> bool {
+        self.state.has_one_stamp() && self.await_stamp(polls).is_none()
+    }
+
+    /// Begins to read the stamps that the last look has found.
+    #[inline(always)]
+    fn stamps<'a>(&'a self, clock: &'a ClockCell) -> Stamps<'a> {
+        self.state.stamps(&self.cells, self.stamps_end, clock)
+    }
+
+    #[inline(always)]
     fn has_stamps(&self) -> bool {
         self.stamps_end > self.state.assigned_relaxed()
     }
@@ -249,20 +294,6 @@ impl OpenLane {
     fn id(&self) -> usize {
         self.state.id().expect("a lane with stamps is a source") as usize
     }
-}
-
-/// Waits for a moment, as far as `polls` allows, while the next message of a lane is a stamp whose claim is under way.
-/// True if it still is: the writer may be suspended.
-#[inline]
-pub(super) fn is_stuck(lane: &LaneState, polls: &mut u32) -> bool {
-    while lane.is_stamp_under_way() {
-        if *polls == 0 {
-            return true;
-        }
-        *polls -= 1;
-        pause();
-    }
-    false
 }
 
 impl Dispatcher {
@@ -278,7 +309,7 @@ impl Dispatcher {
         let claims = self.take_claims();
         self.has_lifted_floor |= self.hand_out_claims(claims, false);
         let mut polls = STAMP_POLLS;
-        self.close_lanes(|lane| is_stuck(lane, &mut polls));
+        self.close_lanes(|lane| lane.is_stuck(&mut polls));
     }
 
     /// Closes all lanes, outside of a pass.
@@ -291,7 +322,7 @@ impl Dispatcher {
     ///
     /// The caller has to [publish](super::Sequencer::publish) afterwards.
     #[inline]
-    pub(super) fn close_lanes(&mut self, is_due: impl FnMut(&LaneState) -> bool) {
+    pub(super) fn close_lanes(&mut self, is_due: impl FnMut(&OpenLane) -> bool) {
         if self.sequencer.open_lanes.close(is_due) {
             self.finish_closing();
         }

@@ -46,9 +46,8 @@ pub fn is_open<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
 }
 
 /// Has the next `send_stamped` of a sender open its lane, as if several had come before.
-pub fn open_with_next_call<T: Send + 'static>(sender: &crate::Sender<T>) {
-    let producer = &sender.writer.producer;
-    producer.state().open_with_next_call(producer.tail());
+pub fn open_with_next_call<T: Send + 'static>(sender: &mut crate::Sender<T>) {
+    sender.writer.open_with_next_call();
 }
 
 /// Returns whether a sender passes a fence for each message.

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use super::lane_protocol::{detect_close, poll_free_slots};
-use super::stamping::SeqDecided;
+use super::stamping::{SeqDecided, TriedStamp};
 use super::writer::Writer;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Condition, TaskWait};
@@ -149,12 +149,18 @@ impl<T: Send + 'static> Stamping<'_, T> {
         let Self { writer, value: place, wait, is_published } = self;
         if !*is_published {
             let value = place.take().expect("polled after it was ready");
-            if detect_close(&mut writer.producer) {
-                return Poll::Ready(Err(writer.send_error(value)));
-            }
             writer.shard.sweep_first_messages();
-            ready!(writer.poll_push(value, place, wait, cx))?;
-            let stamped = writer.publish_and_stamp();
+            let stamped = match writer.try_stamp(value) {
+                TriedStamp::Done(seq) => return Poll::Ready(Ok(seq)),
+                TriedStamp::Published(stamped) => stamped,
+                TriedStamp::Refused(value) if detect_close(&mut writer.producer) => {
+                    return Poll::Ready(Err(writer.send_error(value)));
+                }
+                TriedStamp::Refused(value) => {
+                    ready!(writer.poll_push(value, place, wait, cx))?;
+                    writer.publish_and_stamp()
+                }
+            };
             *is_published = stamped.seq.is_none();
             if let Some(seq) = stamped.notify(&writer.shard, writer.producer.lane().state()) {
                 return Poll::Ready(Ok(seq));

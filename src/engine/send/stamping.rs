@@ -5,13 +5,15 @@
 
 use std::future::poll_fn;
 
-use super::lane_protocol::{detect_close, join_if_new, wait_for_free_slots};
+use super::lane_protocol::{
+    detect_close, find_free_slot_and_pace, join_if_new, wait_for_free_slots,
+};
 use super::writer::Writer;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Condition, Deferred, LastSeq, Numbering, Policy, Shard, Stamper};
 use crate::engine::error::{SendError, StampedError};
 use crate::engine::lane::{
-    IS_NEW, LaneState, NEEDS_RING, Producer, RECEIVER_GONE, SUSPENDED, WAKE_FLAGS,
+    IS_NEW, LaneState, NEEDS_RING, Producer, RECEIVER_GONE, SUSPENDED, StampedCalls, WAKE_FLAGS,
 };
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, Mechanism};
@@ -19,37 +21,63 @@ use crate::sync::{Arc, Mechanism};
 impl<T: Send + 'static> Writer<T> {
     #[inline]
     pub(crate) fn send_stamped(&mut self, value: T) -> Result<Seq, SendError<T>> {
+        self.shard.sweep_first_messages();
+        match self.try_stamp(value) {
+            TriedStamp::Done(seq) => Ok(seq),
+            TriedStamp::Published(stamped) => self.finish_stamped(stamped),
+            TriedStamp::Refused(value) => self.wait_and_stamp(value),
+        }
+    }
+
+    /// Sends a value as a stamp, if the lane is open, and its next slot and cell are known to be free. Runs no user
+    /// code.
+    #[inline(always)]
+    pub(super) fn try_stamp(&mut self, value: T) -> TriedStamp<T> {
+        let Self { producer, stamper: Some(stamper), .. } = self else {
+            return TriedStamp::Refused(value);
+        };
+        let position = producer.tail();
+        if !stamper.is_ready(producer.state(), position) {
+            return TriedStamp::Refused(value);
+        }
+        if let Err(value) = producer.push_if_known_free(value) {
+            return TriedStamp::Refused(value);
+        }
+
+        producer.prefetch_to_write();
+        let lane = producer.state();
+        let Some((seq, deferred)) = stamper.claim(lane, position) else {
+            return TriedStamp::Published(self.publish_and_reserve());
+        };
+        let flags = lane.release_last();
+        if flags & (RECEIVER_GONE | NEEDS_RING) == 0 && deferred.is_empty() {
+            return TriedStamp::Done(seq);
+        }
+        std::hint::cold_path();
+        TriedStamp::Published(Stamped::after_stamp(seq, flags, deferred))
+    }
+
+    /// Waits for a free slot if there is none, sends the value, and has its number claimed.
+    #[inline(never)]
+    fn wait_and_stamp(&mut self, value: T) -> Result<Seq, SendError<T>> {
         // Checked first: this call may come from a destructor that the leaving receiver runs. A wait for that receiver
         // would never end.
         if detect_close(&mut self.producer) {
             return Err(self.send_error(value));
         }
-        self.shard.sweep_first_messages();
-        if let Err(value) = self.producer.push_if_known_free(value) {
-            self.wait_and_push(value)?;
-        }
-        match self.stamp() {
-            Some(Stamped { seq: Some(seq), flags: 0, deferred }) if deferred.is_empty() => Ok(seq),
-            stamped => self.finish_stamped(stamped),
-        }
-    }
-
-    #[cold]
-    fn wait_and_push(&mut self, value: T) -> Result<(), SendError<T>> {
         let Self { shard, producer, .. } = self;
-        let pushed = match producer.push(value) {
-            Err(value) if wait_for_free_slots(shard, producer, None).is_ok() => {
-                producer.push(value)
-            }
-            pushed => pushed,
-        };
-        pushed.map_err(|value| self.send_error(value))
+        let is_free = !producer.is_look_due(1)
+            || find_free_slot_and_pace(producer)
+            || wait_for_free_slots(shard, producer, None).is_ok();
+        let pushed = if is_free { producer.push(value) } else { Err(value) };
+        pushed.map_err(|value| self.send_error(value))?;
+        let stamped = self.publish_and_stamp();
+        self.finish_stamped(stamped)
     }
 
-    /// Reserves the number of a value that is no stamp. Wakes the receiver, and waits if the value has no number.
+    /// Wakes the receiver, and waits if the value has no number.
     #[inline(never)]
-    fn finish_stamped(&mut self, stamped: Option<Stamped>) -> Result<Seq, SendError<T>> {
-        let stamped = stamped.unwrap_or_else(|| self.publish_and_reserve());
+    fn finish_stamped(&mut self, stamped: Stamped) -> Result<Seq, SendError<T>> {
         if let Some(seq) = stamped.notify(&self.shard, self.producer.lane().state()) {
             return Ok(seq);
         }
@@ -62,53 +90,60 @@ impl<T: Send + 'static> Writer<T> {
     /// [Publishes](Self::publish_for_seq) a value, and claims its number if that needs no wait. Runs no user code.
     ///
     /// The claim comes before the wake-up, since the receiver may take the sender's core.
-    #[inline(always)]
+    #[inline]
     pub(super) fn publish_and_stamp(&mut self) -> Stamped {
-        self.stamp().unwrap_or_else(|| self.publish_and_reserve())
-    }
-
-    /// Publishes a value as a stamp. None if the lane is not open, or has closed meanwhile.
-    #[inline(always)]
-    fn stamp(&mut self) -> Option<Stamped> {
         let Self { shard, producer, stamper, .. } = self;
-        let (lane, stamper) = (producer.state(), stamper.as_mut()?);
-        producer.prefetch_to_write();
-        let (seq, deferred) = stamper.stamp(shard, lane, producer.tail() - 1)?;
-        let flags = lane.release_last();
-        // A message with a number needs neither a pass nor the sweeper.
-        Some(Stamped {
-            seq: (!has_left(flags)).then_some(seq),
-            flags: flags & NEEDS_RING,
-            deferred,
-        })
+        let (lane, position) = (producer.state(), producer.tail() - 1);
+        match stamper.as_mut().and_then(|it| it.stamp(shard, lane, position)) {
+            Some((seq, deferred)) => Stamped::after_stamp(seq, lane.release_last(), deferred),
+            None => self.publish_and_reserve(),
+        }
     }
 
     /// Publishes a value that is no stamp, and reserves its number if the shard is free. That can open the lane.
     #[inline(never)]
     fn publish_and_reserve(&mut self) -> Stamped {
         let flags = self.publish_for_seq();
-        let Self { shard, producer, stamper, .. } = self;
+        let opens = self.producer.state().has_bell() && self.prepare_opening();
+        let Self { shard, producer, stamper, stamped_calls, .. } = self;
         let lane = producer.lane().state();
-        let opens = lane.has_bell()
-            && lane.count_stamped_call(producer.tail())
-            && Mechanism::Stamps.is_on();
-        if opens {
-            lane.prepare_cells(producer.capacity(), shard.time_origin().is_some());
-        }
 
         let is_free = lane.has_bell() && !shard.live().board().lock.seems_held();
         let Some(deferred) = is_free.then(|| shard.claim_own(lane, opens)).flatten() else {
             return Stamped { seq: None, flags, deferred: Deferred::default() };
         };
-        if opens {
-            let new = || Box::new(Stamper::new(shard, lane, producer.capacity()));
-            stamper.get_or_insert_with(new).follow(shard);
+        if let Some(stamper) = stamper.as_mut().filter(|_| opens && !lane.is_closed_for_stamps()) {
+            stamper.follow(shard);
+            stamped_calls.restart();
         }
 
         let seq = lane.seq_for_writer(producer.tail()).filter(|_| !has_left(lane.release_last()));
         // A message with a number needs neither a pass nor the sweeper.
         let flags = if seq.is_some() && flags != 0 { NEEDS_RING } else { flags };
         Stamped { seq: seq.map(Seq::new), flags, deferred }
+    }
+
+    /// Counts a stamped call that reserves its number. True if that should open the lane, which then has its cells.
+    fn prepare_opening(&mut self) -> bool {
+        let Self { shard, producer, stamper, stamped_calls, .. } = self;
+        let is_due = stamped_calls.count(producer.tail()) && Mechanism::Stamps.is_on();
+        let has_grown = stamper.as_ref().is_some_and(|it| it.cells().has_grown());
+        let lane = producer.state();
+        if !(is_due || has_grown) || !lane.is_closed_for_stamps() {
+            return false;
+        }
+
+        // The backlog that needed these cells is over.
+        if has_grown && lane.set_cells(None) {
+            *stamper = None;
+        }
+        let new = || Stamper::new(shard, producer.capacity(), false);
+        is_due && lane.set_cells(Some(stamper.get_or_insert_with(new).cells()))
+    }
+
+    /// Has the next stamped call open the lane. For tests.
+    pub(crate) fn open_with_next_call(&mut self) {
+        self.stamped_calls = StampedCalls::enough(self.producer.tail());
     }
 
     /// Publishes a value whose sequence number the caller waits for. Returns the wake-up flags that it has found.
@@ -199,6 +234,15 @@ fn has_left(flags: u32) -> bool {
     flags & RECEIVER_GONE != 0
 }
 
+/// What [`Writer::try_stamp`] has done with a value.
+pub(super) enum TriedStamp<T> {
+    /// The value is sent, and no other thread has to learn of that.
+    Done(Seq),
+    Published(Stamped),
+    /// Nothing has happened.
+    Refused(T),
+}
+
 /// A value that was published for its sequence number. The receiver has yet to learn of it.
 #[must_use = "other threads rely on it"]
 pub(super) struct Stamped {
@@ -209,6 +253,13 @@ pub(super) struct Stamped {
 }
 
 impl Stamped {
+    /// Describes a stamp, after which the lane had these flags.
+    #[inline]
+    fn after_stamp(seq: Seq, flags: u32, deferred: Deferred) -> Self {
+        // A message with a number needs neither a pass nor the sweeper.
+        Self { seq: (!has_left(flags)).then_some(seq), flags: flags & NEEDS_RING, deferred }
+    }
+
     /// Wakes the receiver and the waiters for the clock. Returns the number.
     #[inline]
     pub(super) fn notify(self, shard: &Shard, lane: &Arc<LaneState>) -> Option<Seq> {

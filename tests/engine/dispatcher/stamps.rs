@@ -25,7 +25,7 @@ fn read_all(rx: &mut Receiver<u64>) -> Vec<Numbered> {
 /// A channel whose lane is open and empty.
 fn open_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
     let (mut tx, mut rx) = used_channel(engine);
-    open_with_next_call(&tx);
+    open_with_next_call(&mut tx);
     assert_eq!(Ok(stamp(&mut tx, 0)), rx.try_recv());
     assert!(is_open(&tx));
     (tx, rx)

@@ -12,12 +12,12 @@ use smallvec::SmallVec;
 use super::incoming::Incoming;
 use crate::engine::receive::progress::ProgressCell;
 use crate::engine::wait::{KeySet, Node, Stack};
-use crate::sync::{Arc, DenseSlab, Guard, Mutex, lock_without_parking};
+use crate::sync::{Arc, DenseSlab, SpinGuard, SpinLock};
 
 /// A receiver's lanes and memberships by their keys, and its other state behind the same lock.
 #[derive(Default)]
 pub(super) struct Table {
-    state: Mutex<TableState>,
+    state: SpinLock<TableState>,
     updates: Stack<Update>,
 }
 
@@ -59,21 +59,21 @@ pub(super) enum Update {
 
 /// The locked table, with all updates.
 pub(super) struct TableGuard<'a> {
-    state: Guard<'a, TableState>,
+    state: SpinGuard<'a, TableState>,
     /// Dropped after the lock is released: the last owner of a lane drops messages, or a waker.
     removed: SmallVec<[Incoming; 1]>,
 }
 
 impl Table {
     pub(super) fn lock(&self) -> TableGuard<'_> {
-        self.with_updates(lock_without_parking(&self.state))
+        self.with_updates(self.state.lock())
     }
 
     pub(super) fn try_lock(&self) -> Option<TableGuard<'_>> {
         self.state.try_lock().map(|state| self.with_updates(state))
     }
 
-    fn with_updates<'a>(&self, state: Guard<'a, TableState>) -> TableGuard<'a> {
+    fn with_updates<'a>(&self, state: SpinGuard<'a, TableState>) -> TableGuard<'a> {
         let mut table = TableGuard { state, removed: SmallVec::new() };
         self.updates.take().for_each(|update| table.apply(update));
         table

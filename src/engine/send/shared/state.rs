@@ -10,7 +10,7 @@ use crate::engine::driver::{Condition, Policy};
 use crate::engine::error::SendError;
 use crate::engine::lane::{Producer, WAKE_FLAGS};
 use crate::engine::send::lane_protocol::{detect_close, finish_publish_locked};
-use crate::engine::send::stamping::{SeqDecided, Stamped};
+use crate::engine::send::stamping::{SeqDecided, Stamped, TriedStamp};
 use crate::engine::send::writer::Writer;
 
 /// What has become of a value. A value that was sent has its sequence number here if the call asked for it.
@@ -108,6 +108,12 @@ impl<T: Send + 'static> QueueState<T> {
         self.is_idle() && self.available() >= slots
     }
 
+    /// Whether a flush can find something to do: a call or a watcher waits.
+    #[inline(always)]
+    pub(super) fn has_waiters(&self) -> bool {
+        !(self.is_idle() & self.watchers.is_empty())
+    }
+
     /// What the queue waits for.
     pub(super) fn waits_for(&self) -> Option<Policy> {
         if self.awaits_seq.is_some() {
@@ -203,12 +209,14 @@ impl<T: Send + 'static> QueueState<T> {
         Ok(producer.publish())
     }
 
-    /// Writes a value for which its call needs the number, if no other call or permit exists, and no look is due.
+    /// Tries to send a value as a stamp, if no other call or permit exists.
     #[inline(always)]
-    pub(super) fn push_if_plainly_idle(&mut self, value: T) -> Result<(), T> {
-        let is_next = self.is_plainly_idle() & (self.waiting_permits == 0) && !self.detect_close();
-        let Some(writer) = self.writer().filter(|_| is_next) else { return Err(value) };
-        writer.producer.push_if_known_free(value)
+    pub(super) fn try_stamp(&mut self, value: T) -> TriedStamp<T> {
+        let is_next = self.is_plainly_idle() & (self.waiting_permits == 0);
+        match &mut self.owner {
+            Some(LaneOwner::Sender(sender)) if is_next => sender.writer.try_stamp(value),
+            _ => TriedStamp::Refused(value),
+        }
     }
 
     /// Writes a value for which its call needs the number. Returns the value if the call has to enter the queue.

@@ -122,7 +122,7 @@ impl Author<'_> {
     fn send_directly(&mut self) {
         let (to, form) = (self.rng.usize(..3), self.rng.u8(..6));
         if self.rng.bool() {
-            mainspring::parts::open_with_next_call(&self.senders[to].1);
+            mainspring::parts::open_with_next_call(&mut self.senders[to].1);
         }
         self.deliver(self.senders[to].0, |author, message| {
             let stamp = send_somehow!(form, author.senders[to].1, message)?;

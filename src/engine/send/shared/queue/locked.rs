@@ -9,26 +9,30 @@
 //! ```
 //!
 //! Either the holder sees the flag, or the waker finds the lock free, or held by a later holder.
+//!
+//! A holder that leaves no call waiting skips its part, since a flush would find nothing to do. So a send to a lane
+//! with free slots takes one locked instruction.
 
 use std::ops::{Deref, DerefMut};
 
 use super::SharedQueue;
 use crate::engine::send::shared::state::QueueState;
-use crate::sync::{Arc, Guard, Ordering::Relaxed, lock_without_parking};
+use crate::sync::{Arc, Ordering::Relaxed, SpinGuard};
 
 /// The locked state of a queue.
 pub(in crate::engine::send::shared) struct Locked<'a, T: Send + 'static> {
-    state: Guard<'a, QueueState<T>>,
+    state: SpinGuard<'a, QueueState<T>>,
     /// Dropped after the lock is released.
-    _flush: FlushIfLeft<'a, T>,
+    flush: FlushIfLeft<'a, T>,
 }
 
-struct FlushIfLeft<'a, T: Send + 'static>(&'a Arc<SharedQueue<T>>);
+/// None if no flush can be necessary.
+struct FlushIfLeft<'a, T: Send + 'static>(Option<&'a Arc<SharedQueue<T>>>);
 
 impl<T: Send + 'static> SharedQueue<T> {
     #[inline(always)]
     pub(in crate::engine::send::shared) fn lock(self: &Arc<Self>) -> Locked<'_, T> {
-        Locked { state: lock_without_parking(&self.state), _flush: FlushIfLeft(self) }
+        Locked { state: self.state.lock(), flush: FlushIfLeft(Some(self)) }
     }
 
     /// Takes the lock for a flush. None if the holder of the lock flushes instead.
@@ -41,26 +45,33 @@ impl<T: Send + 'static> SharedQueue<T> {
             self.state.try_lock()
         };
         let state = self.state.try_lock().or_else(leave)?;
-        Some(Locked { state, _flush: FlushIfLeft(self) })
+        Some(Locked { state, flush: FlushIfLeft(Some(self)) })
     }
 
-    #[cold]
+    /// Flushes if a waker has left that to the caller, which has just released the lock.
+    #[inline(never)]
     fn take_over_flush(self: &Arc<Self>) {
-        // Relaxed: see `lock_or_leave_flush`.
-        if self.is_flush_left.swap(false, Relaxed) {
+        // Pairs with the fence of the waker.
+        fence!("queue.unlock.fence", SeqCst);
+        // Relaxed, both: the fences order them.
+        if self.is_flush_left.load(Relaxed) && self.is_flush_left.swap(false, Relaxed) {
             self.flush(None);
         }
+    }
+}
+
+impl<T: Send + 'static> Drop for Locked<'_, T> {
+    #[inline(always)]
+    fn drop(&mut self) {
+        self.flush.0.take_if(|_| !self.state.has_waiters());
     }
 }
 
 impl<T: Send + 'static> Drop for FlushIfLeft<'_, T> {
     #[inline(always)]
     fn drop(&mut self) {
-        // Pairs with the fence of the waker. The release of the lock was a read-modify-write.
-        fence_after_write!("queue.unlock.fence");
-        // Relaxed: the fences order it.
-        if self.0.is_flush_left.load(Relaxed) {
-            self.0.take_over_flush();
+        if let Some(queue) = self.0 {
+            queue.take_over_flush();
         }
     }
 }

@@ -21,19 +21,19 @@ use crate::engine::event::Source;
 use crate::engine::lane::{LaneState, WAKE_FLAGS};
 use crate::engine::send::no_receiver::WatchedQueue;
 use crate::engine::send::sender::source_of;
-use crate::engine::send::stamping::Stamped;
+use crate::engine::send::stamping::{Stamped, TriedStamp};
 use crate::engine::send::writer::Writer;
 use crate::engine::wait::CombiningLock;
 use crate::sync::Ordering::Relaxed;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
-use crate::sync::{Arc, Mutex, back_off, drop_catching, resume_panic, wake_task};
+use crate::sync::{Arc, SpinLock, back_off, drop_catching, resume_panic, wake_task};
 
 /// A shared lane and its queue. See the [folder's documentation](super).
 pub(super) struct SharedQueue<T: Send + 'static> {
     shard: Arc<Shard>,
     pub(super) lane: Arc<LaneState>,
     pub(super) capacity: u64,
-    state: Mutex<QueueState<T>>,
+    state: SpinLock<QueueState<T>>,
     /// Held by the thread that flushes the queue, also while it has released `state`.
     flusher: CombiningLock<()>,
     /// A thread has found `state` locked, and has left its flush to the holder.
@@ -70,7 +70,7 @@ impl<T: Send + 'static> SharedQueue<T> {
             back_off(attempt);
         }
         lane.waits().announce_lock();
-        let state = Mutex::new(QueueState::new(owner));
+        let state = SpinLock::new(QueueState::new(owner));
         let (flusher, is_flush_left) = (CombiningLock::new(()), AtomicBool::new(false));
         let served = AtomicU64::new(0);
         Arc::new(Self { shard, lane, capacity, state, flusher, is_flush_left, served })
@@ -114,12 +114,14 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Sends a value, and claims its number. If either needs a wait, the call is queued.
+    #[inline(always)]
     pub(super) fn stamp(self: &Arc<Self>, value: T) -> Submitted<T> {
         self.shard().sweep_first_messages();
         let mut state = self.lock();
-        match state.push_if_plainly_idle(value) {
-            Ok(()) => self.stamp_pushed(state),
-            Err(value) => self.look_and_stamp(state, value),
+        match state.try_stamp(value) {
+            TriedStamp::Done(seq) => Submitted::Sent(Some(seq)),
+            TriedStamp::Published(stamped) => self.finish_stamp(state, stamped),
+            TriedStamp::Refused(value) => self.look_and_stamp(state, value),
         }
     }
 
@@ -127,15 +129,17 @@ impl<T: Send + 'static> SharedQueue<T> {
     fn look_and_stamp(self: &Arc<Self>, state: Locked<'_, T>, value: T) -> Submitted<T> {
         let mut state = self.look_for_slots(state, 1);
         match state.push_if_admitted(value) {
-            Ok(()) => self.stamp_pushed(state),
+            Ok(()) => {
+                let stamped = state.publish_and_stamp();
+                self.finish_stamp(state, stamped)
+            }
             Err(value) => self.look_and_submit(state, value, true),
         }
     }
 
-    /// Publishes the value that was pushed last, and claims its number. Releases the lock.
-    #[inline(always)]
-    fn stamp_pushed(self: &Arc<Self>, mut state: Locked<'_, T>) -> Submitted<T> {
-        let stamped = state.publish_and_stamp();
+    /// Releases the lock after the publication of a value whose call needs the number, and wakes the receiver.
+    #[inline(never)]
+    fn finish_stamp(self: &Arc<Self>, state: Locked<'_, T>, stamped: Stamped) -> Submitted<T> {
         let Some(seq) = stamped.seq else { return self.wait_for_seq(state, &stamped) };
         drop(state);
         stamped.notify(&self.shard, &self.lane);
