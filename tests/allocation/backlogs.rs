@@ -449,3 +449,18 @@ fn a_short_lived_sender_takes_no_memory_for_the_senders_that_have_yet_to_send() 
     let (few, many) = (bytes_among(100), bytes_among(5000));
     assert!(many <= 2 * few, "{few} bytes among few, and {many} among many");
 }
+
+/// To free a large ring can take a system call.
+#[test]
+fn a_spinning_merge_leaves_outgrown_cells_to_their_sender() {
+    let engine = Engine::new();
+    let (_tx, hot) = engine.options::<u8>().spin().channel().unwrap();
+    let (mut tx, plain) = engine.channel();
+    let mut merge = Merge::new([hot, plain]).unwrap();
+    parts::open_with_next_call(&mut tx);
+    assert_eq!(tx.send_stamped(0).unwrap(), merge.recv().unwrap().0);
+
+    (0..500).for_each(|_| _ = tx.send_stamped(0).unwrap());
+    assert!(parts::is_open(&tx));
+    assert_eq!(kept_by(|| (0..500).for_each(|_| _ = merge.recv().unwrap())), 0);
+}

@@ -30,6 +30,8 @@ pub(crate) enum Way {
     Watched,
     /// As `Own`. Every second channel has plain messages.
     Mixed,
+    /// As `Own`. All channels have plain messages.
+    Plain,
     /// Each gateway has a clone of each channel's `SharedSender`.
     Shared,
 }
@@ -116,6 +118,7 @@ impl Mainspring {
             let (sender, mut receiver) = self.0.channel::<T>();
             match way {
                 Way::Shared => (Gateway::Shared(sender.into_shared()), Merge::from(receiver)),
+                Way::Plain => (Gateway::Plain(sender), Merge::from(receiver)),
                 Way::Mixed if nth % 2 == 1 => (Gateway::Plain(sender), Merge::from(receiver)),
                 Way::Own | Way::Mixed => (Gateway::Stamping(sender), Merge::from(receiver)),
                 Way::Watched => {
@@ -186,14 +189,12 @@ impl Gateways for Plain {
 
     fn gateways<T: Message>(
         &self,
-        _: &Load,
+        load: &Load,
         gateways: usize,
         channels: usize,
         _: Way,
     ) -> Opened<impl Sender<T>, Merge<T>> {
-        let (senders, receivers): (Vec<_>, Vec<_>) =
-            (0..channels).map(|_| self.0.0.channel::<T>()).unzip();
-        Ok((deal(senders.into_iter(), gateways), Merge::new(receivers).map_err(Failure::set_up)?))
+        self.0.gateways(load, gateways, channels, Way::Plain)
     }
 }
 

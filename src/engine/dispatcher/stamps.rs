@@ -35,6 +35,8 @@ pub(super) struct OpenLanes {
     heads: BinaryHeap<Reverse<(usize, u64, usize)>>,
     /// Whether a lane is closed or closing, or has outgrown a ring of cells.
     needs_tidying: bool,
+    /// The holder may be a thread that spins. So it leaves outgrown rings to their writers, which free them later.
+    pub(super) keeps_rings: bool,
 }
 
 /// The holder's side of an open lane.
@@ -100,7 +102,7 @@ impl OpenLanes {
                 lane.state.set_opening(Opening::Closing);
                 self.needs_tidying = true;
             }
-            self.needs_tidying |= !is_silent && lane.cells.is_outgrown();
+            self.needs_tidying |= !(is_silent || self.keeps_rings) && lane.cells.is_outgrown();
         }
     }
 
@@ -217,7 +219,9 @@ impl OpenLanes {
             if lane.is_closed {
                 return false;
             }
-            lane.state.leave_outgrown(&mut lane.cells);
+            if !self.keeps_rings {
+                lane.state.leave_outgrown(&mut lane.cells);
+            }
             if lane.state.is_open() {
                 return true;
             }

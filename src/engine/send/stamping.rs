@@ -54,7 +54,7 @@ impl<T: Send + 'static> Writer<T> {
             return TriedStamp::Done(seq);
         }
         std::hint::cold_path();
-        TriedStamp::Published(Stamped::after_stamp(seq, flags, deferred))
+        TriedStamp::Published(Stamped::after_stamp(lane, seq, flags, deferred))
     }
 
     /// Waits for a free slot if there is none, sends the value, and has its number claimed.
@@ -95,7 +95,7 @@ impl<T: Send + 'static> Writer<T> {
         let Self { shard, producer, stamper, .. } = self;
         let (lane, position) = (producer.state(), producer.tail() - 1);
         match stamper.as_mut().and_then(|it| it.stamp(shard, lane, position)) {
-            Some((seq, deferred)) => Stamped::after_stamp(seq, lane.release_last(), deferred),
+            Some((seq, deferred)) => Stamped::after_stamp(lane, seq, lane.release_last(), deferred),
             None => self.publish_and_reserve(),
         }
     }
@@ -223,7 +223,10 @@ impl<T: Send + 'static> Writer<T> {
     }
 
     fn last_seq(&self) -> LastSeq<'_> {
-        let Self { shard, producer, .. } = self;
+        let Self { shard, producer, stamper, .. } = self;
+        if let Some(stamper) = stamper {
+            stamper.note_last(producer.state());
+        }
         LastSeq::of_writer(shard, producer.lane().state(), producer.tail(), producer.returned())
     }
 }
@@ -255,7 +258,11 @@ pub(super) struct Stamped {
 impl Stamped {
     /// Describes a stamp, after which the lane had these flags.
     #[inline]
-    fn after_stamp(seq: Seq, flags: u32, deferred: Deferred) -> Self {
+    fn after_stamp(lane: &LaneState, seq: Seq, flags: u32, deferred: Deferred) -> Self {
+        if has_left(flags) {
+            // The wait for the outcome asks the lane.
+            lane.note_last_stamp(seq);
+        }
         // A message with a number needs neither a pass nor the sweeper.
         Self { seq: (!has_left(flags)).then_some(seq), flags: flags & NEEDS_RING, deferred }
     }

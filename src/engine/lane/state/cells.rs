@@ -28,15 +28,12 @@ pub(crate) struct Cells {
     next: OnceBox<Arc<Self>>,
 }
 
-/// The oldest ring that a lane may need. The writer and the holder stamp and read by references of their own.
+/// The oldest ring that a lane may need. The holder finds it here when the lane opens, and so do reports.
 ///
-/// The writer replaces it while the lane is closed, and the holder while the lane is open. Neither waits for a reader.
-/// No thread runs an operation of a model while it holds the lock.
+/// The writer replaces it while the lane is closed, and the holder while the lane is open. No thread waits for the
+/// lock, and a thread that fails to get it only frees a ring or opens the lane later. So loom does not control it.
 #[derive(Default)]
 pub(super) struct OldestCells(RwLock<Option<Arc<Cells>>>);
-
-/// Another thread is replacing the [`OldestCells`].
-pub(super) struct Replacing;
 
 /// The writer's end of the cells.
 pub(crate) struct CellWriter {
@@ -127,9 +124,9 @@ pub(super) fn number_above(state: SeqState, last: u64) -> Option<u64> {
 }
 
 impl OldestCells {
-    /// Returns the ring, if the lane has one. Readers never keep each other out.
-    pub(super) fn try_get(&self) -> Result<Option<Arc<Cells>>, Replacing> {
-        self.0.try_read().map(|cells| cells.clone()).ok_or(Replacing)
+    /// Returns the ring, unless the lane has none, or another thread is replacing it. Readers never keep each other out.
+    pub(super) fn try_get(&self) -> Option<Arc<Cells>> {
+        self.0.try_read()?.clone()
     }
 
     /// Replaces the ring. False while another thread reads it.
