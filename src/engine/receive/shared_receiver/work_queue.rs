@@ -345,6 +345,8 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
         }
     }
 
+    // Other workers wait while this runs.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn look_for_own_call(mut self, is_try: bool) -> Outcome<T> {
         self.is_looking = true;
         let found = self.look(is_try);

@@ -40,7 +40,7 @@ use crate::engine::send::sender::Sender;
 /// # Order
 ///
 /// Messages get their sequence numbers in the order of the calls. For a task, the first poll of the future counts as
-/// the call.
+/// the call. A later message of another sender can overtake them, unless they were sent by `send_stamped`.
 ///
 /// # Blocking
 ///
