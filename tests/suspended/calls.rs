@@ -48,7 +48,7 @@ pub(crate) const CALLS: &[Named] = &[
         of_sender(ends.tx, |tx| tx.send_stamped(OWN))
     }),
     ("send_stamped with timestamps", |ends| of_sender(ends.tx, |tx| tx.send_stamped(OWN))),
-    ("the send_stamped that opens its lane", |ends| {
+    ("the send_stamped that opens its lane", |mut ends| {
         open_with_next_call(&mut ends.tx);
         of_sender(ends.tx, |tx| tx.send_stamped(OWN))
     }),
