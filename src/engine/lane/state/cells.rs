@@ -70,7 +70,7 @@ impl Cells {
 
     /// Returns the ring that has the cell of a position: this one, or a later one.
     #[inline(always)]
-    pub(super) fn ring_of<'a>(self: &'a Arc<Self>, position: u64) -> &'a Arc<Self> {
+    pub(super) fn ring_of(self: &Arc<Self>, position: u64) -> &Arc<Self> {
         self.later_ring_of(position).unwrap_or(self)
     }
 

@@ -174,6 +174,7 @@ impl<T: Send + 'static> fmt::Debug for SharedSending<'_, T> {
     }
 }
 
+#[inline]
 pub(super) fn expect_seq(seq: Option<Seq>) -> Seq {
     seq.expect("a call that needs the number gets it")
 }
