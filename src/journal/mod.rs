@@ -18,9 +18,9 @@
     AsyncReader::progress, AsyncReader::recovered, AsyncReader::recv_by, Builder::input, Builder::last,
     Builder::upgrade_only_at_snapshot, Error, Error::OtherSchema, Error::OtherType, Journal::close,
     Journal::close_async, Journal::ended, Journal::failure, Journal::last, Journal::prune, Journal::prune_async,
-    Journal::save, Journal::save_async, Journal::stats, Journal::wait_for, Postcard, RECORD_BYTES_MAX, Raw,
-    Reader::into_async, Reader::open, Reader::recv, Reader::recv_by, Reader::try_recv, Record::Gap, Record::Tick, Stats,
-    Timers, check, copy, cut, latest_snapshot, prune,
+    Journal::reached, Journal::save, Journal::save_async, Journal::stats, Journal::wait_for, Postcard, RECORD_BYTES_MAX,
+    Raw, Reader::into_async, Reader::open, Reader::recv, Reader::recv_by, Reader::try_recv, Record::Gap, Record::Tick,
+    Stats, Timers, check, copy, cut, latest_snapshot, prune,
 ))]
 #![cfg_attr(doc, doc = include_str!("../../docs/journal.md"))]
 

@@ -124,7 +124,7 @@ pub(super) fn number_above(state: SeqState, last: u64) -> Option<u64> {
 }
 
 impl OldestCells {
-    /// Returns the ring, unless the lane has none, or another thread is replacing it. Readers never keep each other out.
+    /// Returns the ring, unless the lane has none, or another thread is replacing it. Other readers are no obstacle.
     pub(super) fn try_get(&self) -> Option<Arc<Cells>> {
         self.0.try_read()?.clone()
     }
