@@ -101,7 +101,8 @@ fn a_suspended_stamped_send_stops_no_other_sender() {
 fn a_suspended_visitor_stops_no_other_sender() {
     beside(|Ends { tx, .. }| {
         drop(tx.clone());
-        tx.clone().send(1).unwrap();
+        // The first of these lanes stays, the second has twice the slots, and the third clone takes that over.
+        (1..=3).for_each(|value| tx.clone().send(value).unwrap());
     });
 }
 

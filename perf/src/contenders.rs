@@ -77,9 +77,14 @@ pub(crate) trait FanIn: Contender {
         self.receiver(&Load { capacity, ..*load })
     }
 
-    /// Returns a call that clones a sender whose clones share a channel, sends by the clone, and drops it.
-    fn sharing<T: Message>(&self, to: &Self::Address<T>) -> Result<impl Fn(T) -> Result<()>> {
+    /// Returns a call that clones a sender, sends by the clone, and drops it. A peer's address is a sender.
+    fn cloning<T: Message>(&self, to: &Self::Address<T>) -> Result<impl Fn(T) -> Result<()>> {
         Ok(move |value| Ok(self.sender(to)?.send(value)?))
+    }
+
+    /// Returns such a call for a sender whose clones share a channel.
+    fn sharing<T: Message>(&self, to: &Self::Address<T>) -> Result<impl Fn(T) -> Result<()>> {
+        self.cloning(to)
     }
 
     /// Opens senders that share one channel, as the clones of a peer's sender do.

@@ -52,7 +52,7 @@ const ENGINE: Cases = &[
     (case("ping-pong-parked").per("way p50"), "one way to a parked receiver", &[Crossbeam]),
     (case("busy-receiver").per("clock p50"), "until the clock covers a message; the receiver works for 500 µs",
         &[Thread]),
-    (case("churn").setting("churning").per("visit"), "join, send, leave; crossbeam clones and drops", &[Crossbeam]),
+    (case("churn").setting("churning").per("visit"), "clone, send, drop", &[Crossbeam]),
     (case("churn").setting("sharing").per("visit"), "the same with a `SharedSender`", &[Crossbeam]),
     (case("publishes").per("state"), "a state that nothing reads", &[TokioWatch, ArcSwap]),
     (case("publishes").setting("beside 1").per("state"), "a state for which a reader waits", &[TokioWatch]),

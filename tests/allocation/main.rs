@@ -7,6 +7,7 @@
 #![expect(unsafe_code, reason = "an allocator is unsafe to implement")]
 
 mod backlogs;
+mod clones;
 mod cluster;
 mod events;
 mod frames;

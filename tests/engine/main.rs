@@ -87,6 +87,7 @@ mod event {
 
 /// Senders, groups, outboxes and frames.
 mod send {
+    mod clones;
     mod frames;
     pub(crate) mod groups;
     mod no_receiver;

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use mainspring::parts::{is_open, open_with_next_call};
+use mainspring::parts::{has_taken_over, is_open, open_with_next_call};
 use mainspring::{Engine, Progress, Sender, Seq};
 
 use crate::scene::{CAPACITY, Message};
@@ -81,6 +81,9 @@ pub(crate) const CALLS: &[Named] = &[
         of_sender(ends.tx.into_shared(), |tx| tx.send_batch([OWN, OWN]).is_ok())
     }),
     ("clone and drop", |ends| of_sender(ends.tx, |tx| tx.clone())),
+    ("a takeover, its send and its drop", |ends| {
+        of_sender(with_spare(ends.tx), |tx| tx.clone().send(OWN))
+    }),
     ("drop", |ends| of_sender(Some(with_message(ends.tx)), Option::take)),
     ("stats", |ends| beside_message(ends, |ends| ends.engine.stats())),
     ("stats with timestamps", |ends| beside_message(ends, |ends| ends.engine.stats())),
@@ -115,6 +118,13 @@ fn opened(mut tx: Sender<Message>) -> Sender<Message> {
     while !is_open(&tx) {
         open_with_next_call(&mut tx);
         tx.send_stamped(OWN).unwrap();
+    }
+    tx
+}
+
+fn with_spare(tx: Sender<Message>) -> Sender<Message> {
+    while !has_taken_over(&tx.clone()) {
+        tx.clone().send(OWN).unwrap();
     }
     tx
 }

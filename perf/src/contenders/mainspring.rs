@@ -56,6 +56,11 @@ impl FanIn for Mainspring {
         self.0.sender(to).map_err(Failure::set_up)
     }
 
+    fn cloning<T: Message>(&self, to: &Address<T>) -> Result<impl Fn(T) -> Result<()>> {
+        let original = self.sender(to)?;
+        Ok(move |value| original.clone().send(value).map_err(|_| Failure::Closed))
+    }
+
     fn sharing<T: Message>(&self, to: &Address<T>) -> Result<impl Fn(T) -> Result<()>> {
         let shared = self.sender(to)?.into_shared();
         Ok(move |value| shared.clone().send(value).map_err(|_| Failure::Closed))

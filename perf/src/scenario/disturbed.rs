@@ -198,7 +198,7 @@ pub(super) fn visits<C: FanIn, T: Message>(load: &Load) -> Figures {
     Ok(vec![visit::<C, T>(&C::open(load)?, load, |visits| visits >= load.messages)?])
 }
 
-/// Measures the time for one *visit*: a sender joins, sends one message, and leaves.
+/// Measures the time for one *visit*: a sender is cloned, sends one message, and is dropped.
 fn visit<C: FanIn, T: Message>(
     contender: &C,
     load: &Load,
@@ -211,15 +211,14 @@ fn visit<C: FanIn, T: Message>(
     let (mut spent, mut visits) = (Duration::ZERO, 0);
     loop {
         let (address, mut receiver) = contender.small::<T>(load, 2 * VISITS as usize)?;
-        // A receiver closes when its last sender has gone. This sender keeps it open.
-        let _stays = contender.sender(&address)?;
+        let visit = contender.cloning(&address)?;
         let visit_shared = contender.sharing(&address)?;
         for _ in 0..TURNS_PER_RECEIVER {
             let began = Instant::now();
             for _ in 0..VISITS {
                 match load.setting {
                     SHARING => visit_shared(T::of(flow::WARM_UP))?,
-                    _ => contender.sender(&address)?.send(T::of(flow::WARM_UP))?,
+                    _ => visit(T::of(flow::WARM_UP))?,
                 }
             }
             spent += began.elapsed();

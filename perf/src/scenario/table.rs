@@ -218,7 +218,7 @@ pub(crate) static ALL: &[Scenario] = &[
     batched("churn", 2_000_000, "one to one, while other senders and receivers join and leave",
         runs!(churn(), word: Crossbeam RIVALS))
         .with_settings(&[ALONE, "spinning", "churning", "sharing"]),
-    single("visits", 64_000, "one thread: a sender joins, sends one message, and leaves",
+    single("visits", 64_000, "one thread: a sender is cloned, sends one message, and is dropped",
         runs!(visits(), word: Crossbeam RIVALS)),
     single("busy-receiver", 300, "from a send until the clock covers it, while the receiver works for 500 µs",
         runs!(busy_receiver(), word: Thread Yield)),

@@ -11,10 +11,11 @@ use std::time::Duration;
 
 use super::oneshot::{Abandoned, Found, OneShot, Replied};
 use super::ticket::Ticket;
+use crate::engine::board::Global;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Policy, Shard, TaskWait, Unfinished};
 use crate::engine::error::{AnswerError, AnswerTimeoutError, SendError, TryAnswerError};
-use crate::engine::wait::{Deadline, WaiterId};
+use crate::engine::wait::{AnswerPlace, Deadline};
 use crate::sync::{Arc, ThreadBudget};
 
 /// Answers a question, once. It travels in the request.
@@ -110,7 +111,7 @@ pub struct Answer<R> {
     /// Whether a task has polled the answer.
     is_polled: bool,
     /// Set while the task is registered for the end of the engine.
-    close_id: Option<WaiterId>,
+    place: Option<AnswerPlace>,
     /// Made when a task waits for a mark.
     mark_wait: Option<Box<TaskWait>>,
     budget: ThreadBudget,
@@ -130,7 +131,7 @@ impl<R> Reply<R> {
             oneshot,
             to_waker: Waker::from,
             is_polled: false,
-            close_id: None,
+            place: None,
             mark_wait: None,
             budget: ThreadBudget::default(),
             taken: None,
@@ -324,7 +325,7 @@ impl<R> Answer<R> {
     fn wait_until(&mut self, deadline: Option<Deadline>) -> Option<Result<(Seq, R), AnswerError>> {
         // The thread replaces the registration of a task.
         self.mark_wait = None;
-        self.oneshot.shard.unregister_from_clock(&mut self.close_id);
+        leave_list(&self.oneshot.shard.global, &mut self.place);
         let oneshot = &*self.oneshot;
         let outcome = match oneshot.look().or_else(|| self.wait_for_reply(deadline))? {
             Found::Outcome(outcome) => outcome,
@@ -362,12 +363,12 @@ impl<R> Answer<R> {
             return Poll::Pending;
         }
         // The list removes a waiter that it wakes.
-        let is_listed = oneshot.register_asker(cx.waker().clone()) && self.close_id.is_some();
+        let is_listed = oneshot.register_asker(cx.waker().clone()) && self.place.is_some();
         let found = oneshot.look().or_else(|| {
             if !is_listed {
-                let (shard, waker) = (&oneshot.shard, (self.to_waker)(oneshot.clone()));
-                shard.unregister_from_clock(&mut self.close_id);
-                self.close_id = Some(shard.global.clock_waiters.add_waker_for_close(waker));
+                let (global, waker) = (&oneshot.shard.global, (self.to_waker)(oneshot.clone()));
+                leave_list(global, &mut self.place);
+                self.place = Some(global.answer_waiters.add(waker, &global.clock_waiters));
             }
             oneshot.look_if_ended()
         });
@@ -379,12 +380,20 @@ impl<R> Answer<R> {
     /// Ends a wait with its outcome.
     #[inline]
     fn finish(&mut self, outcome: Result<(Seq, R), AnswerError>) -> Result<(Seq, R), AnswerError> {
-        self.oneshot.shard.unregister_from_clock(&mut self.close_id);
+        leave_list(&self.oneshot.shard.global, &mut self.place);
         if self.taken.is_some() {
             return Err(AnswerError::Taken);
         }
         self.taken = outcome.as_ref().ok().map(|(seq, _)| *seq);
         outcome
+    }
+}
+
+/// Ends the registration of an answer for the end of the engine.
+#[inline]
+fn leave_list(global: &Global, place: &mut Option<AnswerPlace>) {
+    if let Some(place) = place.take() {
+        global.answer_waiters.remove(place, &global.clock_waiters);
     }
 }
 
@@ -413,7 +422,7 @@ impl<R> Drop for Answer<R> {
     #[inline]
     fn drop(&mut self) {
         if self.taken.is_none() {
-            self.oneshot.shard.unregister_from_clock(&mut self.close_id);
+            leave_list(&self.oneshot.shard.global, &mut self.place);
             self.oneshot.abandon();
         }
     }

@@ -33,7 +33,10 @@ pub(crate) struct Lane<T> {
     pub(crate) state: Arc<LaneState>,
     /// Empty until the first message. The producer writes it once, before its first publication.
     pub(super) memory: UnsafeCell<Memory<T>>,
+    /// The number of slots.
     pub(crate) capacity: usize,
+    /// How many of them one sender may fill. The others are for the unread messages of dropped clones.
+    pub(super) sender_capacity: usize,
     /// Of a `Sender`'s lane: the inbox of its receiver.
     inbox: Option<Arc<Inbox>>,
     /// Of an outbox's lane: the log of the outbox.
@@ -56,6 +59,9 @@ pub(crate) trait AnyLane: Any + Send + Sync {
     /// Returns how many messages the lane can hold.
     fn capacity(&self) -> usize;
 
+    /// Returns how many messages of one sender the lane can hold.
+    fn sender_capacity(&self) -> usize;
+
     /// Returns the log of the outbox that this lane belongs to.
     fn target_log(&self) -> Option<&Arc<TargetLog>>;
 
@@ -73,6 +79,10 @@ impl<T: Send + 'static> AnyLane for Lane<T> {
 
     fn capacity(&self) -> usize {
         self.capacity
+    }
+
+    fn sender_capacity(&self) -> usize {
+        self.sender_capacity
     }
 
     fn target_log(&self) -> Option<&Arc<TargetLog>> {
@@ -123,16 +133,21 @@ impl<T> Lane<T> {
         parker: Arc<Parker>,
         target_log: Option<Arc<TargetLog>>,
     ) -> Arc<Self> {
-        Self::create(capacity, Arc::new(LaneState::new(parker)), None, target_log, None)
+        Self::create(capacity, Arc::new(LaneState::new(parker)), target_log, None).into()
     }
 
-    /// The same for a `Sender`. `place` allocates the lane's state.
+    /// Makes the lane of a `Sender`, which may fill `sender_capacity` of its slots. `place` allocates the lane's state.
     pub(crate) fn placed(
         capacity: usize,
+        sender_capacity: usize,
         inbox: Arc<Inbox>,
         place: impl FnOnce(LaneState) -> Arc<LaneState>,
     ) -> Arc<Self> {
-        Self::create(capacity, place(LaneState::new(Arc::default())), Some(inbox), None, None)
+        assert!(sender_capacity <= capacity, "{sender_capacity} messages in {capacity} slots");
+        let mut lane = Self::create(capacity, place(LaneState::new(Arc::default())), None, None);
+        lane.inbox = Some(inbox);
+        lane.sender_capacity = sender_capacity.next_power_of_two();
+        Arc::new(lane)
     }
 
     /// Makes a lane that any number of members can read.
@@ -148,30 +163,31 @@ impl<T> Lane<T> {
     where
         T: Clone + Sync,
     {
-        Self::create(capacity, Arc::new(LaneState::new(parker)), None, target_log, Some(T::clone))
+        Self::create(capacity, Arc::new(LaneState::new(parker)), target_log, Some(T::clone)).into()
     }
 
     fn create(
         capacity: usize,
         state: Arc<LaneState>,
-        inbox: Option<Arc<Inbox>>,
         target_log: Option<Arc<TargetLog>>,
         clone: Option<fn(&T) -> T>,
-    ) -> Arc<Self> {
+    ) -> Self {
         assert!((1..=CAPACITY_MAX).contains(&capacity), "lane of {capacity} slots");
-        Arc::new(Self {
+        let capacity = capacity.next_power_of_two();
+        Self {
             state,
-            inbox,
+            inbox: None,
             memory: UnsafeCell::new(Memory { slots: Box::default(), rings: Rings::whole(1) }),
-            capacity: capacity.next_power_of_two(),
+            capacity,
+            sender_capacity: capacity,
             target_log,
             clone,
-        })
+        }
     }
 
     /// Makes an empty lane of a group like this one, with the given state.
     pub(crate) fn blank(&self, state: Arc<LaneState>) -> Arc<Self> {
-        Self::create(self.capacity, state, None, None, self.clone)
+        Self::create(self.capacity, state, None, self.clone).into()
     }
 
     /// Returns the indices and flags.

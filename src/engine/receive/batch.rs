@@ -153,12 +153,15 @@ impl<T: Send + 'static> EventReader<T> {
             };
             taken += match self.dependencies.as_deref_mut() {
                 None => self.runs.lend_chunk(count, None, lend),
-                Some(dependencies) => {
-                    self.runs.lend_chunk(count, Some(dependencies.limit()), |seq, value| {
+                Some(dependencies) => self.runs.lend_chunk(
+                    count,
+                    Some(dependencies.limit()),
+                    #[inline(always)]
+                    |seq, value| {
                         dependencies.begin_message(seq.get());
                         lend(seq, value);
-                    })
-                }
+                    },
+                ),
             };
         }
         self.publish_handled();
@@ -251,10 +254,15 @@ impl<T: Send + 'static> EventReader<T> {
                 None => self.runs.take_chunk(count, until, take),
                 Some(dependencies) => {
                     let until = until.min(dependencies.limit());
-                    self.runs.take_chunk(count, until, |seq, value| {
-                        dependencies.begin_message(seq.get());
-                        take(seq, value);
-                    })
+                    self.runs.take_chunk(
+                        count,
+                        until,
+                        #[inline(always)]
+                        |seq, value| {
+                            dependencies.begin_message(seq.get());
+                            take(seq, value);
+                        },
+                    )
                 }
             };
         }

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Before that, a receiver that is a [stage](super::progress) finds out whether it ends early. One that has only the
-//! lanes of groups drops no message, and needs no barrier.
+//! lanes of groups drops no message, and needs no barrier. Neither does one need it whose senders have all ended.
 //!
 //! No destructor of a message runs before the senders, the dispatcher and the closing threads have been told, since a
 //! destructor can wait for other threads.
@@ -101,7 +101,9 @@ fn leave(
         cursors().map(|cursor| cursor.finish()).filter(|it| !it.is_empty()).collect();
     let own_lanes = || incoming.values().filter_map(|it| it.lane());
     own_lanes().for_each(|lane| lane.state().set_receiver_gone());
-    if own_lanes().next().is_some() {
+    // A `Sender` ends its lane itself, after its last publication. Other lanes can be ended from outside.
+    let has_ended = |lane: &Arc<dyn AnyLane>| lane.inbox().is_some() && lane.state().published().1;
+    if !own_lanes().all(has_ended) {
         // Pairs with the light barrier of every sender: the sender sees RECEIVER_GONE, or the drain sees its message.
         heavy!("receiver.leave.heavy");
     }

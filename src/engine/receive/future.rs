@@ -202,7 +202,7 @@ impl<T: Send + 'static> Receiver<T> {
         self.poll_any(cx)
     }
 
-    #[inline(never)]
+    #[inline(always)]
     fn poll_empty(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
         let Self { waiter, events, .. } = self;
         if events.park_for_single(waiter, cx) {
@@ -217,7 +217,7 @@ impl<T: Send + 'static> Receiver<T> {
         self.waiter.finish_poll(message)
     }
 
-    #[inline(never)]
+    #[inline(always)]
     fn poll_single(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
         let Some(message) = self.events.take_single() else { return self.poll_any(cx) };
         self.waiter.finish_poll(message)

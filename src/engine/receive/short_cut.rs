@@ -99,13 +99,18 @@ impl<T: Send + 'static> EventReader<T> {
         self.runs.is_one_by_one() & self.runs.runs_steps() & self.dependencies.is_none()
     }
 
-    /// Has a task yield or park, if it waits for single messages and each of its senders wakes it. False if there may
+    /// Has a task that waits for single messages yield, or park if each of its senders wakes it. False if there may
     /// be something to find, or the wait needs the runner.
     #[inline(always)]
     pub(super) fn park_for_single(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> bool {
         let Waiter { task_wait, .. } = waiter;
-        if !(self.waits_for_single_messages() && self.runs.are_all_flags_set()) {
+        if !self.waits_for_single_messages() {
             return false;
+        }
+        if !self.runs.are_all_flags_set() {
+            // A yield needs no wake-up, so a receiver that never parks need not have the runner set the flags.
+            return self.runs.is_plainly_quiet()
+                && self.shard.yield_task_once(task_wait, cx, || self.may_have_any());
         }
         if task_wait.is_still_parked(cx)
             || self.shard.yield_task_once(task_wait, cx, || self.may_have_any())

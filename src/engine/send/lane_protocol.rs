@@ -209,7 +209,7 @@ impl<T> Condition for FreeSlots<'_, T> {
     fn look_while_spinning(&mut self, nth: u32) -> bool {
         // A sender that has time makes fewer looks before it parks. The last one takes any slot, to spare the barrier.
         let looks_for_half = if self.has_time() { YIELD_ROUNDS } else { LOOKS_FOR_HALF };
-        let free_min = if nth > looks_for_half { 1 } else { self.0.lane().capacity() as u64 / 2 };
+        let free_min = if nth > looks_for_half { 1 } else { self.0.capacity() / 2 };
         self.look() && (self.0.is_closed() || self.0.free_slots() >= free_min)
     }
 

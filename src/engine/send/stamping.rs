@@ -137,7 +137,7 @@ impl<T: Send + 'static> Writer<T> {
         if has_grown && lane.set_cells(None) {
             *stamper = None;
         }
-        let new = || Stamper::new(shard, producer.capacity(), false);
+        let new = || Stamper::new(shard, producer.lane().capacity() as u64, false);
         is_due && lane.set_cells(Some(stamper.get_or_insert_with(new).cells()))
     }
 

@@ -177,3 +177,18 @@ fn joins_pass_no_heavy_barrier_beside_eager_lanes() {
     }
     assert_eq!(parts::heavy_barriers(), before);
 }
+
+#[test]
+fn the_drop_of_a_receiver_passes_one_only_beside_a_live_sender() {
+    for drive in [Drive::default(), Drive::thread()] {
+        let engine = Engine::builder().drive(drive).build().unwrap();
+        for is_sender_kept in [false, true] {
+            let (mut tx, rx) = engine.channel();
+            tx.send(0).unwrap();
+            let _tx = is_sender_kept.then_some(tx);
+            let before = parts::heavy_barriers();
+            assert_eq!(rx.into_unread(), [0]);
+            assert_eq!(parts::heavy_barriers() - before, u64::from(is_sender_kept));
+        }
+    }
+}

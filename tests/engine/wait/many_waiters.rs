@@ -99,3 +99,19 @@ fn a_parked_reader_calls_the_hook_of_a_manual_drive_only_once() {
     poll_until_asleep(&mut Box::pin(latest.changed()), &waker);
     assert_eq!(woken.count(), 1);
 }
+
+#[test]
+fn a_close_wakes_the_answers_of_all_threads() {
+    let engine = Engine::new();
+    let ask = || {
+        let ((reply, mut answer), (waker, wakes)) = (engine.reply::<()>(), counter());
+        poll_until_asleep(&mut answer, &waker);
+        (reply, answer, wakes.count(), wakes)
+    };
+    let asked = [(); 20].map(|()| std::thread::scope(|scope| scope.spawn(ask).join().unwrap()));
+    assert!(engine.close(Duration::ZERO).is_clean());
+    for (_reply, mut answer, wakes_before, wakes) in asked {
+        assert_eq!(wakes.count(), wakes_before + 1);
+        assert!(answer.wait().is_err());
+    }
+}

@@ -14,13 +14,19 @@ use crate::calls::poll_once;
 
 /// The handles of which several calls have clones.
 pub(super) struct SharedHandles {
+    /// Its clones share their spare lanes. It is dropped before the race.
+    original: Sender<Message>,
     sender: SharedSender<Message>,
     broadcaster: SharedBroadcaster<Message>,
 }
 
 impl SharedHandles {
     pub(super) fn new(round: &Round<'_>) -> Self {
+        let original = round.engine.sender(&round.address).unwrap();
+        // From the second peak on, two spares may stay.
+        (0..2).for_each(|_| drop([original.clone(), original.clone()]));
         Self {
+            original,
             sender: round.engine.sender(&round.address).unwrap().into_shared(),
             broadcaster: round.group.broadcaster().into_shared(),
         }
@@ -216,8 +222,14 @@ impl Caller<'_> {
             Action::Reserve => self.attempt(1, |message| source.send_by_permit(message)),
             Action::Cancel => self.attempt(1, |message| source.send_and_cancel(message)),
             Action::Clone => {
-                source.replace_by_clone();
-                self.attempt(1, |message| source.send(message, is_async));
+                // Each clone of a `Sender` can take over a lane that this call, or another one, has just dropped.
+                for nth in 1..=if self.handle == Handle::Sender { 3 } else { 1 } {
+                    source.replace_by_clone();
+                    self.attempt(nth, |message| source.send(message, is_async));
+                    if let Source::Sender(tx) = &source {
+                        assert_eq!(tx.clone().len(), 0, "a new clone has messages");
+                    }
+                }
             }
             Action::WaitForEnd => source.wait_for_end(is_async),
             Action::Drop => return,
@@ -257,6 +269,9 @@ pub(super) fn job<'a>(
         Handle::SharedSender => Some(Source::SharedSender(shared.sender.clone())),
         Handle::SharedBroadcaster => Some(Source::SharedBroadcaster(shared.broadcaster.clone())),
         _ if age == Age::New => None,
+        Handle::Sender if matches!(action, Action::Clone | Action::Drop) => {
+            Some(Source::Sender(shared.original.clone()))
+        }
         _ => Some(Source::new(round, handle).unwrap()),
     };
     let source = source.map(|source| caller.prepare(source));

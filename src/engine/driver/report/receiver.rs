@@ -50,6 +50,8 @@ pub struct ReceiverStats {
     /// How often a source of this receiver had to wait: the sum of [`LaneStats::stalls`], also of lanes that have gone.
     pub stalls: u64,
     /// The lanes of the receiver's senders and outboxes, as long as they hold messages or can still get some.
+    ///
+    /// The unread messages of several dropped [clones](crate::Sender#clones) can show as one lane.
     pub lanes: Vec<LaneStats>,
 }
 

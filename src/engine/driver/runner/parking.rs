@@ -137,7 +137,7 @@ impl Shard {
 
     /// Removes a waiter from the waiters of the clock.
     #[inline]
-    pub(crate) fn unregister_from_clock(&self, id: &mut Option<WaiterId>) {
+    pub(super) fn unregister_from_clock(&self, id: &mut Option<WaiterId>) {
         if let Some(id) = id.take() {
             self.global.clock_waiters.remove(id);
         }

@@ -97,9 +97,9 @@ impl LaneState {
         self.has_gate.load(Relaxed)
     }
 
-    /// Asks the sender of a new lane to tell the sweeper of its first publication.
+    /// Asks a new sender to tell the sweeper of its first publication.
     pub(crate) fn set_new(&self) {
-        // Relaxed: no other thread knows the lane yet.
+        // Relaxed: only the sender reads the flag.
         self.sender.flags.fetch_or(IS_NEW, Relaxed);
     }
 
@@ -107,7 +107,9 @@ impl LaneState {
     pub(crate) fn finish_first_message(&self) {
         // Relaxed: only the sender reads the flag.
         self.sender.flags.fetch_and(!IS_NEW, Relaxed);
-        // The first message allocates anyway, and so a later one need not.
-        self.prepare_reservations();
+        // The lane's first message allocates anyway, and so a later one need not.
+        if self.tenure.start() == 0 {
+            self.prepare_reservations();
+        }
     }
 }

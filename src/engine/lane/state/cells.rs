@@ -22,7 +22,7 @@ const CELLS_AHEAD: u64 = 32 * CELLS_PER_LINE;
 /// A ring of cells, for the positions from `start` on, and before the start of the next.
 pub(crate) struct Cells {
     start: u64,
-    numbers: Box<[SeqCell]>,
+    numbers: Arc<[SeqCell]>,
     /// The time of each claim. Empty without timestamps.
     times: Box<[Count]>,
     next: OnceBox<Arc<Self>>,
@@ -39,6 +39,8 @@ pub(super) struct OldestCells(RwLock<Option<Arc<Cells>>>);
 pub(crate) struct CellWriter {
     /// The last ring.
     ring: Arc<Cells>,
+    /// Its cells, one load nearer. Each stamp waits for that address.
+    numbers: Arc<[SeqCell]>,
     /// The cells of the positions before this one are free.
     free_end: u64,
     /// The number of slots of the lane.
@@ -140,12 +142,18 @@ impl CellWriter {
     /// Allocates the first ring of a lane with this capacity. With `is_whole`, that has a cell for each slot.
     pub(crate) fn new(capacity: u64, is_whole: bool, has_times: bool) -> Self {
         let len = if is_whole { capacity } else { capacity.min(FIRST_CELLS) };
-        Self { ring: Cells::new(0, len, has_times), free_end: 0, capacity }
+        let ring = Cells::new(0, len, has_times);
+        Self { numbers: ring.numbers.clone(), ring, free_end: 0, capacity }
     }
 
     /// Whether the last ring is one that a backlog has made necessary.
     pub(crate) fn has_grown(&self) -> bool {
         self.ring.start > 0
+    }
+
+    /// Returns how much memory the last ring and all outgrown ones can take.
+    pub(crate) fn bytes_max(&self) -> usize {
+        2 * (size_of_val(&*self.ring.numbers) + size_of_val(&*self.ring.times))
     }
 
     pub(super) fn ring(&self) -> &Arc<Cells> {
@@ -170,6 +178,7 @@ impl CellWriter {
             let (len, has_times) = (self.capacity.min(len * GROWTH), !self.ring.times.is_empty());
             let next = || Box::new(Cells::new(position, len, has_times));
             self.ring = self.ring.next.get_or_init(next).clone();
+            self.numbers = self.ring.numbers.clone();
         }
 
         // With a cell for each slot, a free slot has a free cell.
@@ -186,8 +195,9 @@ impl CellWriter {
     #[inline(always)]
     pub(super) fn next_cell(&self, position: u64) -> &SeqCell {
         // A locked instruction waits for the stores before it. So their cache lines should be here already.
-        prefetch_to_write(self.ring.cell(position + 2 * CELLS_PER_LINE));
-        self.ring.cell(position)
+        let cell = |position| &self.numbers[index_of(position, &self.numbers)];
+        prefetch_to_write(cell(position + 2 * CELLS_PER_LINE));
+        cell(position)
     }
 }
 

@@ -400,7 +400,7 @@ impl Endpoint {
         self.generation.load(Relaxed)
     }
 
-    /// The caller holds the lock of the lanes or of the notices.
+    /// The caller holds the lock of the lanes or of the notices, or has just freed the key of a lane with a bell.
     fn increment_generation(&self) {
         // Relaxed: see `generation`.
         self.generation.fetch_add(1, Relaxed);

@@ -22,6 +22,34 @@ impl Endpoint {
     pub(crate) fn is_internal(&self) -> bool {
         self.table.lock().is_internal
     }
+
+    /// Adds a lane to a report. The unread messages that its sender has taken over show as a lane of their own.
+    fn report_lane(
+        &self,
+        lane: &LaneView,
+        outbox_index: &dyn Fn(&TargetLog) -> Option<usize>,
+        stats: &mut ReceiverStats,
+    ) {
+        let state = &lane.source.state;
+        let (earlier, own) = state.tenure.split(lane.counts);
+        let report = LaneReport {
+            counts: own,
+            id: Arc::as_ptr(state).addr(),
+            kept_slots: lane.kept_slots.saturating_sub(earlier.depth()),
+            stalls: state.stalls.get(),
+            capacity: lane.capacity,
+            outbox: lane.source.target_log.as_deref().and_then(outbox_index),
+            passed: self.forwarded.passed_by(state).map(Seq::new),
+        };
+        if earlier.depth() > 0 {
+            // No lane has an odd address, so this part does not count as blocked when the other one is full.
+            let id = report.id + 1;
+            stats.add_lane(LaneReport { counts: earlier, id, kept_slots: 0, stalls: 0, ..report });
+        }
+        if own.depth() > 0 || !state.tenure.is_spare() {
+            stats.add_lane(report);
+        }
+    }
 }
 
 impl AnyReceiver for Endpoint {
@@ -69,17 +97,7 @@ impl AnyReceiver for Endpoint {
             stats.stalls += incoming.stalls();
             stats.inbox_len += incoming.cursor().map_or(0, |cursor| cursor.further_runs() as usize);
             stats.inbox_capacity = stats.inbox_capacity.max(stats.inbox_len);
-            for LaneView { source, counts, kept_slots, capacity } in incoming.views() {
-                stats.add_lane(LaneReport {
-                    counts,
-                    id: Arc::as_ptr(&source.state).addr(),
-                    kept_slots,
-                    stalls: source.state.stalls.get(),
-                    capacity,
-                    outbox: source.target_log.and_then(|log| outbox_index(&log)),
-                    passed: self.forwarded.passed_by(&source.state).map(Seq::new),
-                });
-            }
+            incoming.views().for_each(|lane| self.report_lane(&lane, outbox_index, &mut stats));
         }
         let is_internal = state.is_internal;
         let with_bell = state.lanes.values().filter(|it| it.has_bell() && !is_internal);

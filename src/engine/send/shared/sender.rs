@@ -74,7 +74,8 @@ impl<T: Send + 'static> Sender<T> {
 }
 
 impl<T: Send + 'static> SharedSender<T> {
-    fn new(sender: Sender<T>) -> Self {
+    fn new(mut sender: Sender<T>) -> Self {
+        sender.leave_spares();
         let to = sender.address();
         Self { lane: SharedLane::new(LaneOwner::Sender(sender), to) }
     }
@@ -323,7 +324,7 @@ impl<T: Send + 'static> SharedSender<T> {
     ///
     /// Permits do not count, nor do the values of calls that wait for a free slot.
     pub fn len(&self) -> usize {
-        self.lane.queue.with_writer(|writer| writer.producer.state().depth()) as usize
+        self.lane.queue.with_writer(|writer| writer.producer.state().own_depth()) as usize
     }
 
     /// Returns whether the receiver has received everything that was sent on this lane.
@@ -342,7 +343,7 @@ impl<T: Send + 'static> SharedSender<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn free_slots(&self) -> usize {
-        self.lane.free_slots(|writer| writer.producer.state().depth())
+        self.lane.free_slots(|writer| writer.producer.state().own_depth())
     }
 
     /// Returns how many messages the lane holds.

@@ -214,7 +214,7 @@ impl<T: Send + 'static> QueueState<T> {
     pub(super) fn try_stamp(&mut self, value: T) -> TriedStamp<T> {
         let is_next = self.is_plainly_idle() & (self.waiting_permits == 0);
         match &mut self.owner {
-            Some(LaneOwner::Sender(sender)) if is_next => sender.writer.try_stamp(value),
+            Some(LaneOwner::Sender(sender)) if is_next => sender.lane.writer.try_stamp(value),
             _ => TriedStamp::Refused(value),
         }
     }

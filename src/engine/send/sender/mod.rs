@@ -1,24 +1,32 @@
-//! `Sender`: sends to one receiver, on a lane of its own. The [`Writer`] does the work.
+//! `Sender`: sends to one receiver, on a lane of its own. The [`Writer`](super::writer::Writer) does the work.
+//!
+//! [`own_lane`] opens and ends that lane. [`spares`] passes the lane of a dropped clone on to a later one.
+
+mod own_lane;
+mod spares;
 
 use std::fmt;
+use std::mem::ManuallyDrop;
 use std::time::Duration;
+
+use once_cell::sync::OnceCell;
 
 use super::batch_future::SendingBatch;
 use super::future::{Sending, Stamping};
 use super::permit::Permit;
-use super::writer::Writer;
 use crate::engine::board::Mark;
 use crate::engine::clock::Seq;
-use crate::engine::dispatcher::Change;
 use crate::engine::driver::Shard;
 use crate::engine::error::{
     AddressError, SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
 use crate::engine::event::Source;
-use crate::engine::lane::{AnyLane, Lane, Notice};
-use crate::engine::receive::{Address, Endpoint, OutgoingLane};
+use crate::engine::lane::{AnyLane, Notice};
+use crate::engine::receive::Address;
 use crate::engine::trace::{self, Participant};
 use crate::sync::Arc;
+use own_lane::OwnLane;
+use spares::Spares;
 
 /// Sends messages to one receiver.
 ///
@@ -54,6 +62,18 @@ use crate::sync::Arc;
 /// in any order, even if one thread sends them. To have a message numbered after another sender's, send the other one
 /// with [`send_stamped`](Self::send_stamped) first, or send both with an [`Outbox`](crate::Outbox).
 ///
+/// # Clones
+///
+/// A clone for each request, as in `state.tx.clone().send(..)`, allocates nothing after the first few. The lane of a
+/// dropped clone stays as a *spare*, and a later clone takes it over. A sender that is kept, or a `SharedSender`, is
+/// still several times faster.
+///
+/// Each clone begins with its whole capacity. So clones that send one message each never wait, and nothing limits their
+/// backlog. For backpressure, use a `SharedSender`.
+///
+/// Spares take some [memory](crate::Builder#memory). There are none with [`prefault`](crate::Options::prefault), `spin`
+/// or another [`Drive`](crate::Drive) than the default, or once [`source`](Self::source) has named one of the clones.
+///
 /// # Closing
 ///
 /// A sender is closed when its receiver was dropped or [closed](crate::Receiver::close), when a
@@ -62,36 +82,35 @@ use crate::sync::Arc;
 ///
 /// Dropping a sender loses nothing: the receiver still gets everything that was sent.
 pub struct Sender<T: Send + 'static> {
-    pub(crate) writer: Writer<T>,
-    /// The lane's key at the receiver.
-    key: u32,
-    endpoint: Arc<Endpoint>,
+    /// The drop moves it to the spares, or ends it.
+    pub(crate) lane: ManuallyDrop<OwnLane<T>>,
+    /// Shared with the clones, and made by the first one. None if this sender keeps no spares.
+    spares: OnceCell<Option<Arc<Spares<T>>>>,
 }
 
 impl<T: Send + 'static> Sender<T> {
-    /// Opens a lane to a receiver.
-    pub(crate) fn join(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Result<Self, AddressError> {
-        let place = |state| shard.engine.place_lane(state);
-        let lane = Lane::placed(endpoint.capacity, endpoint.inbox.clone(), place);
-        let outgoing = endpoint.open_lane(&shard, lane, |lane, recipient| Change::AddSender {
-            lane,
-            to: Some(recipient),
-        })?;
-        trace::joined(Participant::Sender(&endpoint.label));
-        Ok(Self::new(outgoing, shard, endpoint))
-    }
-
-    fn new(
-        OutgoingLane { producer, key }: OutgoingLane<T>,
-        shard: Arc<Shard>,
-        endpoint: Arc<Endpoint>,
-    ) -> Self {
-        Self { writer: Writer::new(shard, producer), key, endpoint }
+    #[inline(always)]
+    fn new(lane: OwnLane<T>, spares: OnceCell<Option<Arc<Spares<T>>>>) -> Self {
+        // A lane that is closed from the beginning has no label.
+        if let Some(label) = lane.state().receiver_label.get() {
+            trace::joined(Participant::Sender(&label));
+        }
+        Self { lane: ManuallyDrop::new(lane), spares }
     }
 
     /// Opens a lane to the receiver at an address, in that receiver's engine.
-    pub(crate) fn to(address: &Address<T>) -> Result<Self, AddressError> {
-        Self::join(address.shard.clone(), address.endpoint.clone())
+    pub(crate) fn to(Address { shard, endpoint, .. }: &Address<T>) -> Result<Self, AddressError> {
+        Ok(Self::new(OwnLane::open(shard, endpoint, endpoint.capacity)?, OnceCell::new()))
+    }
+
+    /// Opens a lane to a receiver that cannot have closed by itself. If it was dropped, the sender is closed.
+    pub(crate) fn join_or_closed(Address { shard, endpoint, .. }: &Address<T>) -> Self {
+        Self::new(OwnLane::open_or_closed(shard, endpoint, endpoint.capacity), OnceCell::new())
+    }
+
+    /// Has the lane end with this sender, which from now on keeps no spare lane alive either.
+    pub(super) fn leave_spares(&mut self) {
+        self.spares = OnceCell::with_value(None);
     }
 
     /// Delivers a notice to the receiver. The sender keeps the receiver open until the notice is in its inbox.
@@ -100,17 +119,6 @@ impl<T: Send + 'static> Sender<T> {
         if let Ok(notice) = endpoint.add_notice(notice) {
             shard.submit_mark(&Mark::for_notice(notice, Some(Box::new(move |_| drop(self)))));
         }
-    }
-
-    /// Opens a lane to a receiver that cannot have closed by itself. If it was dropped, the sender is closed.
-    pub(crate) fn join_or_closed(to: &Address<T>) -> Self {
-        Self::to(to).unwrap_or_else(|_| {
-            let outgoing = OutgoingLane::closed(to.endpoint.capacity);
-            // The sender is a source all the same, for gates and fences.
-            let lane = outgoing.producer.lane().state().clone();
-            to.shard.submit_change(Change::AddSender { lane, to: None });
-            Self::new(outgoing, to.shard.clone(), to.endpoint.clone())
-        })
     }
 
     /// Sends a value; waits while the lane is full.
@@ -142,7 +150,7 @@ impl<T: Send + 'static> Sender<T> {
     /// [Embedding](crate::embedding#deadlocks) lists all waits that never end.
     #[inline]
     pub fn send(&mut self, value: T) -> Result<(), SendError<T>> {
-        self.writer.send(value)
+        self.lane.writer.send(value)
     }
 
     /// Sends a value if the lane has a free slot now.
@@ -168,7 +176,7 @@ impl<T: Send + 'static> Sender<T> {
     /// The error returns the value.
     #[inline]
     pub fn try_send(&mut self, value: T) -> Result<(), TrySendError<T>> {
-        self.writer.try_send(value)
+        self.lane.writer.try_send(value)
     }
 
     /// Sends a value; waits while the lane is full, but no longer than `timeout`.
@@ -190,7 +198,7 @@ impl<T: Send + 'static> Sender<T> {
     /// [`Timeout`](SendTimeoutError::Timeout) if the lane was full all the time, or another variant if the sender is
     /// [closed](Self#closing). The error returns the value.
     pub fn send_timeout(&mut self, value: T, timeout: Duration) -> Result<(), SendTimeoutError<T>> {
-        self.writer.send_timeout(value, timeout)
+        self.lane.writer.send_timeout(value, timeout)
     }
 
     /// Sends a value; the task waits while the lane is full.
@@ -212,7 +220,7 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// If the sender is [closed](Self#closing). The error returns the value.
     pub fn send_async(&mut self, value: T) -> Sending<'_, T> {
-        self.writer.send_async(value)
+        self.lane.writer.send_async(value)
     }
 
     /// Sends a value and returns its sequence number; the task waits for the number.
@@ -231,7 +239,7 @@ impl<T: Send + 'static> Sender<T> {
     /// If the receiver is dropped meanwhile, the future is ready after the receiver has dropped its unread messages. So
     /// the destructor of a message must not wait for a task that awaits this future.
     pub fn send_stamped_async(&mut self, value: T) -> Stamping<'_, T> {
-        self.writer.send_stamped_async(value)
+        self.lane.writer.send_stamped_async(value)
     }
 
     /// Sends all values in order, and returns how many; waits while the lane is full.
@@ -262,7 +270,7 @@ impl<T: Send + 'static> Sender<T> {
     where
         I: IntoIterator<Item = T>,
     {
-        self.writer.send_batch(values)
+        self.lane.writer.send_batch(values)
     }
 
     /// Sends all values in order, and returns how many; the task waits while the lane is full.
@@ -281,7 +289,7 @@ impl<T: Send + 'static> Sender<T> {
     where
         I: IntoIterator<Item = T>,
     {
-        self.writer.send_batch_async(values.into_iter())
+        self.lane.writer.send_batch_async(values.into_iter())
     }
 
     /// Reserves a free slot for a value that is not there yet; waits while the lane is full.
@@ -302,7 +310,7 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// If the sender is [closed](Self#closing).
     pub fn reserve(&mut self) -> Result<Permit<'_, T>, SendError<()>> {
-        self.writer.reserve()
+        self.lane.writer.reserve()
     }
 
     /// Reserves a free slot for a value that is not there yet, if the lane has one now.
@@ -315,7 +323,7 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// [`Full`](TrySendError::Full) if the lane is full, or another variant if the sender is [closed](Self#closing).
     pub fn try_reserve(&mut self) -> Result<Permit<'_, T>, TrySendError<()>> {
-        self.writer.try_reserve()
+        self.lane.writer.try_reserve()
     }
 
     /// Reserves a free slot for a value that is not there yet; the task waits while the lane is full.
@@ -328,7 +336,7 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// If the sender is [closed](Self#closing).
     pub async fn reserve_async(&mut self) -> Result<Permit<'_, T>, SendError<()>> {
-        self.writer.reserve_async().await
+        self.lane.writer.reserve_async().await
     }
 
     /// Sends a value, waits for its sequence number, and returns the number.
@@ -358,7 +366,7 @@ impl<T: Send + 'static> Sender<T> {
     /// If the receiver is dropped meanwhile, this call returns after the receiver has dropped its unread messages. So
     /// the destructor of a message must not wait for a thread that is in this call.
     pub fn send_stamped(&mut self, value: T) -> Result<Seq, SendError<T>> {
-        self.writer.send_stamped(value)
+        self.lane.writer.send_stamped(value)
     }
 
     /// Waits for the sequence number of the last message sent, and returns it.
@@ -381,7 +389,7 @@ impl<T: Send + 'static> Sender<T> {
     /// [`NothingSent`](StampedError::NothingSent) if nothing was sent, and [`Closed`](StampedError::Closed) if the
     /// receiver was dropped, or the engine closed, before the message had its number.
     pub fn stamped(&mut self) -> Result<Seq, StampedError> {
-        self.writer.stamped()
+        self.lane.writer.stamped()
     }
 
     /// Waits, as a task, for the sequence number of the last message sent, and returns it.
@@ -394,38 +402,45 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// As for [`stamped`](Self::stamped).
     pub async fn stamped_async(&mut self) -> Result<Seq, StampedError> {
-        self.writer.stamped_async().await
+        self.lane.writer.stamped_async().await
     }
 
     /// Withdraws the messages that the receiver has not begun, if it [allows](crate::Receiver::allow_recalls) that.
-    /// Returns their indices among all messages of this sender.
+    /// Returns their indices among all messages of this sender, which is no clone.
     pub(crate) fn recall(&self) -> std::ops::Range<u64> {
-        self.writer.producer.state().decide_below(self.writer.producer.tail())
+        debug_assert_eq!(self.lane.state().tenure.start(), 0, "the lane has had other senders");
+        self.lane.state().decide_below(self.lane.writer.producer.tail())
     }
 
     /// Returns how many messages of this sender were begun or [recalled](Self::recall).
     pub(crate) fn decided(&self) -> u64 {
-        self.writer.producer.state().decided()
+        self.lane.state().decided()
     }
 
     /// Returns the address of the receiver.
     pub fn address(&self) -> Address<T> {
-        Address::new(&self.writer.shard, &self.endpoint)
+        Address::new(&self.lane.writer.shard, &self.lane.endpoint)
     }
 
     /// Returns a handle that names this sender, for a [gate](crate::Marker::gate) or a [fence](crate::Marker::fence).
+    ///
+    /// From then on, this sender and those that it was cloned from or into keep no [spare lanes](Self#clones).
     pub fn source(&self) -> Source {
-        source_of(&self.writer.shard, self.writer.producer.lane().clone())
+        // A gate waits for the end of this lane. And no spare may keep the receiver of a fenced sender open.
+        if let Some(spares) = self.spares.get_or_init(|| None) {
+            spares.end();
+        }
+        source_of(&self.lane.writer.shard, self.lane.writer.producer.lane().clone())
     }
 
     /// Returns whether nothing more can be sent. True is final, and false may be outdated on return.
     pub fn is_closed(&self) -> bool {
-        self.writer.is_closed()
+        self.lane.writer.is_closed()
     }
 
     /// Returns how many messages of this sender were not received yet, at some moment during the call.
     pub fn len(&self) -> usize {
-        self.writer.producer.state().depth() as usize
+        self.lane.state().own_depth() as usize
     }
 
     /// Returns whether the receiver has received everything from this sender.
@@ -435,7 +450,7 @@ impl<T: Send + 'static> Sender<T> {
 
     /// Returns how many messages the lane holds.
     pub fn capacity(&self) -> usize {
-        self.writer.producer.lane().capacity()
+        self.lane.writer.producer.capacity() as usize
     }
 }
 
@@ -453,31 +468,37 @@ pub(super) fn source_of(shard: &Arc<Shard>, lane: Arc<dyn AnyLane>) -> Source {
 impl<T: Send + 'static> Clone for Sender<T> {
     /// Creates a sender to the same receiver, on a lane of its own.
     ///
-    /// The clone joins with its first message, so the call runs no pass. A channel with
-    /// [`prefault`](crate::Options::prefault) or [`spin`](crate::Options::spin) is the exception. The call
+    /// The clone takes over a [spare lane](Self#clones), or joins with its first message, so the call runs no pass. A
+    /// channel with [`prefault`](crate::Options::prefault) or [`spin`](crate::Options::spin) is the exception. The call
     /// takes a short lock, and so can wait for a thread that makes or drops a sender, or calls `stats`.
     fn clone(&self) -> Self {
-        Self::join_or_closed(&self.address())
+        match self.spares.get_or_init(|| Spares::for_clones_of(&self.lane)) {
+            Some(spares) => {
+                let shared = OnceCell::with_value(Some(spares.clone()));
+                Self::new(spares.lane_for_clone_of(&self.lane), shared)
+            }
+            None => Self::join_or_closed(&self.address()),
+        }
     }
 }
 
 impl<T: Send + 'static> Drop for Sender<T> {
+    #[expect(unsafe_code, reason = "an `Option` around the lane would cost each send a branch")]
     fn drop(&mut self) {
-        let Self { writer, key, endpoint } = self;
-        let lane = writer.producer.lane().state().clone();
-        if lane.has_bell() {
-            // So the messages of senders that follow each other keep their order.
-            writer.shard.reserve_own(&lane);
+        let state = self.lane.state();
+        let (label, has_bell) = (state.receiver_label.get(), state.has_bell());
+        if has_bell {
+            // So the messages of senders that follow each other seldom change places.
+            self.lane.writer.shard.reserve_own(state);
         }
-        endpoint.end_lane(&mut writer.producer, *key);
-        if lane.has_bell() {
-            writer.shard.post_end(&lane, &endpoint.inbox);
-            writer.shard.note_end();
-        } else {
-            writer.announce_end();
+
+        // SAFETY: this is the last use of the field, and the sender is not used after its drop.
+        let lane = unsafe { ManuallyDrop::take(&mut self.lane) };
+        match self.spares.get() {
+            Some(Some(spares)) if has_bell => spares.keep_or_end(lane),
+            _ => drop(lane),
         }
-        // A sender that never joined has no label.
-        if let Some(label) = self.writer.producer.state().receiver_label.get() {
+        if let Some(label) = label {
             trace::left(Participant::Sender(&label));
         }
     }
@@ -486,8 +507,8 @@ impl<T: Send + 'static> Drop for Sender<T> {
 impl<T: Send + 'static> fmt::Debug for Sender<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Sender")
-            .field("to", &self.endpoint.name)
-            .field("id", &self.endpoint.id)
+            .field("to", &self.lane.endpoint.name)
+            .field("id", &self.lane.endpoint.id)
             .field("len", &self.len())
             .field("capacity", &self.capacity())
             .field("closed", &self.is_closed())
