@@ -2,7 +2,7 @@
 
 use mainspring::{Engine, Receiver, Sender};
 
-use super::{assert_allocates_nothing, kept_by};
+use super::{asked_by, kept_by};
 
 /// Has so many clones send one message each, and drops them when these are received.
 fn peak<T: Copy + Send>((tx, rx): &mut (Sender<T>, Receiver<T>), clones: usize, value: T) {
@@ -14,7 +14,7 @@ fn peak<T: Copy + Send>((tx, rx): &mut (Sender<T>, Receiver<T>), clones: usize, 
 }
 
 #[test]
-fn a_clone_for_each_message_allocates_nothing() {
+fn a_clone_for_each_message_seldom_allocates() {
     let (tx, mut rx) = Engine::new().channel();
     let mut round = || {
         let unused = tx.clone();
@@ -22,7 +22,9 @@ fn a_clone_for_each_message_allocates_nothing() {
         rx.recv().unwrap();
     };
     (0..3).for_each(|_| round());
-    assert_allocates_nothing("a clone", round);
+    // After each sweep, the lane leaves the sweeper a new note.
+    let (allocations, _) = asked_by(|| (0..10_000).for_each(|_| round()));
+    assert!(allocations < 100, "{allocations} allocations");
 }
 
 #[test]
@@ -55,4 +57,22 @@ fn the_spares_are_freed_with_the_last_sender() {
         assert!(rx.recv().is_err());
     });
     assert!(-bytes >= 10 * (256 << 10), "{bytes} bytes");
+}
+
+#[test]
+fn a_large_lane_stays_alone_and_only_if_little_of_it_was_used() {
+    let mut ends = Engine::builder().capacity(1 << 13).build().unwrap().channel();
+    let (lane, value) = (8 << 20, [0_u8; 1024]);
+    let bytes = kept_by(|| (0..3).for_each(|_| peak(&mut ends, 3, value)));
+    assert_eq!(bytes / lane, 1);
+
+    let (tx, mut rx) = ends;
+    let bytes = kept_by(|| (0..100).for_each(|_| tx.clone().send(value).unwrap()));
+    assert_eq!(bytes / lane, 2, "the backlog takes one lane with twice the slots");
+
+    let bytes = kept_by(|| {
+        tx.clone().send_batch(std::iter::repeat_n(value, 5000)).unwrap();
+        while rx.try_recv().is_ok() {}
+    });
+    assert_eq!(-bytes / lane, 3);
 }

@@ -368,7 +368,9 @@ impl<R> Answer<R> {
             if !is_listed {
                 let (global, waker) = (&oneshot.shard.global, (self.to_waker)(oneshot.clone()));
                 leave_list(global, &mut self.place);
-                self.place = Some(global.answer_waiters.add(waker, &global.clock_waiters));
+                let Global { answer_waiters, clock_waiters, .. } = &**global;
+                let has_many_threads = oneshot.shard.has_many_threads();
+                self.place = Some(answer_waiters.add(waker, has_many_threads, clock_waiters));
             }
             oneshot.look_if_ended()
         });

@@ -1,10 +1,10 @@
 //! The tasks that wait for an answer. Only the end of the engine wakes them here.
 //!
-//! Each request enters a list and leaves it. In the list of the clock's waiters, that would take a cache line which
-//! each claim reads. So answers have several lists of their own, and a thread always uses the same one.
+//! Each request enters a list and leaves it. While all tasks run on one thread, that is the list of the clock's waiters.
+//! With several threads, it would take a cache line from them that each claim reads. So answers then have several lists
+//! of their own, and a thread always uses the same one.
 //!
-//! The first answer that waits allocates the lists. If the engine ends first, it leaves none, and answers use the
-//! clock's list. So do those of a model, since loom does not see the allocation.
+//! The first such answer allocates the lists. If the engine ends first, it leaves none, and the clock's list serves.
 
 use std::task::Waker;
 
@@ -12,7 +12,10 @@ use crossbeam_utils::CachePadded;
 use once_cell::race::OnceBox;
 
 use super::seq_waiters::{SeqWaiters, WaiterId};
-use crate::sync::{ANSWER_LISTS, thread_number};
+use crate::sync::thread_number;
+
+/// Further threads share the lists.
+const LISTS: usize = 8;
 
 /// The waiting answers of an engine.
 #[derive(Default)]
@@ -21,15 +24,21 @@ pub(crate) struct AnswerWaiters(OnceBox<Vec<CachePadded<SeqWaiters>>>);
 /// An answer's place in the lists.
 #[derive(Clone, Copy)]
 pub(crate) struct AnswerPlace {
-    list: u8,
+    /// None for the list of the clock.
+    list: Option<u8>,
     id: WaiterId,
 }
 
 impl AnswerWaiters {
     /// Adds a waker. The caller checks next whether the engine has ended.
     #[inline]
-    pub(crate) fn add(&self, waker: Waker, of_clock: &SeqWaiters) -> AnswerPlace {
-        let list = thread_number().checked_rem(ANSWER_LISTS).unwrap_or(0) as u8;
+    pub(crate) fn add(
+        &self,
+        waker: Waker,
+        has_many_threads: bool,
+        of_clock: &SeqWaiters,
+    ) -> AnswerPlace {
+        let list = has_many_threads.then(|| (thread_number() % LISTS) as u8);
         AnswerPlace { list, id: self.list(list).unwrap_or(of_clock).add_waker_for_close(waker) }
     }
 
@@ -45,9 +54,9 @@ impl AnswerWaiters {
     }
 
     #[inline]
-    fn list(&self, index: u8) -> Option<&SeqWaiters> {
-        let new =
-            || Box::new(std::iter::repeat_with(Default::default).take(ANSWER_LISTS).collect());
-        self.0.get_or_init(new).get(usize::from(index)).map(|list| &**list)
+    fn list(&self, index: Option<u8>) -> Option<&SeqWaiters> {
+        let index = usize::from(index?);
+        let new = || Box::new(std::iter::repeat_with(Default::default).take(LISTS).collect());
+        self.0.get_or_init(new).get(index).map(|list| &**list)
     }
 }

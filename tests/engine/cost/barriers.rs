@@ -180,7 +180,7 @@ fn joins_pass_no_heavy_barrier_beside_eager_lanes() {
 
 #[test]
 fn the_drop_of_a_receiver_passes_one_only_beside_a_live_sender() {
-    for drive in [Drive::default(), Drive::thread()] {
+    for drive in [Drive::default(), Drive::manual(|| {})] {
         let engine = Engine::builder().drive(drive).build().unwrap();
         for is_sender_kept in [false, true] {
             let (mut tx, rx) = engine.channel();

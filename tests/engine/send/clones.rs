@@ -213,6 +213,18 @@ fn clones_stamp_behind_the_unread_stamps_of_others() {
 }
 
 #[test]
+fn successive_clones_keep_their_lane_and_their_order_beside_a_held_shard() {
+    let Visited { tx, mut rx, .. } = visited(3, true);
+    hold_shard(&rx.address(), || {
+        for value in 0..CAPACITY {
+            let mut clone = tx.clone();
+            assert!(has_taken_over(&clone) && clone.send(value).is_ok());
+        }
+    });
+    assert!(read_all(&mut rx).into_iter().eq(0..CAPACITY));
+}
+
+#[test]
 fn no_other_spare_is_taken_while_a_dropped_clone_has_no_number() {
     let Visited { tx, mut rx, .. } = visited(0, true);
     for _ in 0..2 {
@@ -220,15 +232,14 @@ fn no_other_spare_is_taken_while_a_dropped_clone_has_no_number() {
         read_all(&mut rx);
     }
 
+    let mut earlier = tx.clone();
+    let other = tx.clone();
     hold_shard(&rx.address(), || {
-        tx.clone().send(1).unwrap();
-        let [mut second, mut third] = [tx.clone(), tx.clone()];
-        assert!(!has_taken_over(&third));
-        second.send(2).unwrap();
-        drop(second);
-        third.send(3).unwrap();
+        earlier.send(1).unwrap();
+        drop((earlier, other));
+        assert!(!has_taken_over(&tx.clone()));
     });
-    assert_eq!(read_all(&mut rx), [1, 2, 3]);
+    assert_eq!(read_all(&mut rx), [1]);
     assert!([tx.clone(), tx.clone()].iter().all(has_taken_over));
 }
 

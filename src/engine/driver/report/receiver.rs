@@ -51,7 +51,8 @@ pub struct ReceiverStats {
     pub stalls: u64,
     /// The lanes of the receiver's senders and outboxes, as long as they hold messages or can still get some.
     ///
-    /// The unread messages of several dropped [clones](crate::Sender#clones) can show as one lane.
+    /// The unread messages of several dropped [clones](crate::Sender#clones) can show as one lane. An empty spare lane
+    /// is not listed.
     pub lanes: Vec<LaneStats>,
 }
 

@@ -130,7 +130,7 @@ impl Shard {
 
     /// Whether tasks of several threads wait in this engine. Most likely, these threads belong to one executor.
     #[inline]
-    fn has_many_threads(&self) -> bool {
+    pub(crate) fn has_many_threads(&self) -> bool {
         // Relaxed: a hint.
         self.engine.polling_thread.load(Relaxed) == MANY_THREADS || self.is_polled_elsewhere()
     }

@@ -64,15 +64,20 @@ use spares::Spares;
 ///
 /// # Clones
 ///
-/// A clone for each request, as in `state.tx.clone().send(..)`, allocates nothing after the first few. The lane of a
-/// dropped clone stays as a *spare*, and a later clone takes it over. A sender that is kept, or a `SharedSender`, is
-/// still several times faster.
+/// The lane of a dropped clone stays as a *spare*, and a later clone takes it over. So `state.tx.clone().send(..)` for
+/// each request seldom allocates while the receiver keeps up. A sender that is kept, or a `SharedSender`, is still
+/// several times faster.
 ///
 /// Each clone begins with its whole capacity. So clones that send one message each never wait, and nothing limits their
-/// backlog. For backpressure, use a `SharedSender`.
+/// backlog, in which each message takes about 110 further bytes. For backpressure, use a `SharedSender`.
 ///
-/// Spares take some [memory](crate::Builder#memory). There are none with [`prefault`](crate::Options::prefault), `spin`
-/// or another [`Drive`](crate::Drive) than the default, or once [`source`](Self::source) has named one of the clones.
+/// Spares take some [memory](crate::Builder#memory). In these cases, each clone allocates a lane, as
+/// [`Engine::sender`](crate::Engine::sender) does:
+///
+/// - The channel has [`prefault`](crate::Options::prefault) or `spin`, or a [`Drive`](crate::Drive) other than the
+///   default.
+/// - [`source`](Self::source) or `Device::owns` was called for the original sender, or for any of its clones.
+/// - The slots of a lane take 64 MiB or more; during a backlog, 32 MiB or more.
 ///
 /// # Closing
 ///
@@ -424,7 +429,7 @@ impl<T: Send + 'static> Sender<T> {
 
     /// Returns a handle that names this sender, for a [gate](crate::Marker::gate) or a [fence](crate::Marker::fence).
     ///
-    /// From then on, this sender and those that it was cloned from or into keep no [spare lanes](Self#clones).
+    /// After the call, neither this sender, its original nor their clones keep [spare lanes](Self#clones).
     pub fn source(&self) -> Source {
         // A gate waits for the end of this lane. And no spare may keep the receiver of a fenced sender open.
         if let Some(spares) = self.spares.get_or_init(|| None) {
@@ -439,6 +444,8 @@ impl<T: Send + 'static> Sender<T> {
     }
 
     /// Returns how many messages of this sender were not received yet, at some moment during the call.
+    ///
+    /// The messages of its clones do not count.
     pub fn len(&self) -> usize {
         self.lane.state().own_depth() as usize
     }

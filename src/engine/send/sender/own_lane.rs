@@ -64,9 +64,16 @@ impl<T: Send + 'static> OwnLane<T> {
 
     /// Returns about how much memory the lane has allocated.
     pub(super) fn bytes(&self) -> usize {
-        let Writer { producer, stamper, .. } = &self.writer;
-        let cells = stamper.as_ref().map_or(0, |stamper| stamper.cells().bytes_max());
-        Self::bytes_with(producer.lane().capacity()).saturating_add(cells)
+        Self::bytes_with(self.writer.producer.lane().capacity()).saturating_add(self.cell_bytes())
+    }
+
+    /// Returns about how much of that memory the lane can have written to.
+    pub(super) fn used_bytes(&self) -> usize {
+        Self::bytes_with(self.writer.producer.ring_len() as usize).saturating_add(self.cell_bytes())
+    }
+
+    fn cell_bytes(&self) -> usize {
+        self.writer.stamper.as_ref().map_or(0, |stamper| stamper.cells().bytes_max())
     }
 
     /// Whether the lane is not closed, and its sender has left nothing in it but messages.

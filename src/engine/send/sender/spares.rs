@@ -11,8 +11,9 @@
 //! **Each clone has its whole capacity.** If the spare has too few free slots, it ends, and the clone gets a lane with
 //! twice the slots. Later clones take that over together with up to one capacity of unread messages.
 //!
-//! **A takeover overtakes no dropped clone.** A drop cannot claim its numbers while another thread holds the shard.
-//! Until the next pass has assigned them, a clone gets either that same lane, or a new one, which needs a pass to join.
+//! **Clones change places no more often than with new lanes.** A drop cannot claim its numbers while another thread
+//! holds the shard. A step could then number another spare first. So until the next pass, a clone gets either the same
+//! lane, or a new one, which needs that pass to join.
 //!
 //! **The spares follow the demand**, without a timer. One more may stay for each clone that has found none after a lane
 //! had ended. So a single peak of clones leaves no spare. [`SPARES_MAX`] and [`SPARE_BYTES_MAX`] limit repeated peaks.
@@ -25,6 +26,9 @@ use crate::sync::{Arc, ENTRIES_KEPT, Mechanism, SPARES_POLLS, SpinGuard, SpinLoc
 const SPARES_MAX: usize = ENTRIES_KEPT;
 /// Their allocations have at most so many bytes together. Of most spares, only a small ring is resident.
 const SPARE_BYTES_MAX: usize = 4 << 20;
+/// A spare that is alone may have allocated so many, if it has used only those few. Otherwise each waiting message of a
+/// channel with a large capacity would keep a lane.
+const ONLY_SPARE_BYTES_MAX: usize = 64 << 20;
 /// So many dropped clones without numbers are remembered. The pass that numbers them numbers the earlier ones, too.
 const UNNUMBERED_MAX: usize = 4;
 
@@ -73,7 +77,7 @@ impl<T: Send + 'static> Spares<T> {
             if spare.try_take_over() {
                 return spare;
             }
-            if slots < CAPACITY_MAX && OwnLane::<T>::bytes_with(2 * slots) <= SPARE_BYTES_MAX {
+            if slots < CAPACITY_MAX && OwnLane::<T>::bytes_with(2 * slots) <= ONLY_SPARE_BYTES_MAX {
                 slots *= 2;
             }
         }
@@ -94,7 +98,7 @@ impl<T: Send + 'static> Spares<T> {
         if is_behind {
             list.note_unnumbered(&lane);
         }
-        if is_reusable && list.admit(lane.bytes()) {
+        if is_reusable && list.admit(&lane) {
             lane.state().tenure.end();
             list.lanes.push(lane);
         }
@@ -144,16 +148,19 @@ impl<T: Send + 'static> SpareList<T> {
         None
     }
 
-    /// Counts a further spare of so many bytes. False if the lane has to end.
+    /// Counts a further spare. False if the lane has to end.
     #[inline]
-    fn admit(&mut self, bytes: usize) -> bool {
+    fn admit(&mut self, lane: &OwnLane<T>) -> bool {
         if self.lanes.len() == self.limit {
             self.refused = (self.refused + 1).min(SPARES_MAX - self.limit);
             return false;
         }
-        let fits = bytes <= SPARE_BYTES_MAX - self.bytes;
+        let bytes = self.bytes.saturating_add(lane.bytes());
+        let may_stay_alone =
+            || bytes <= ONLY_SPARE_BYTES_MAX && lane.used_bytes() <= SPARE_BYTES_MAX;
+        let fits = bytes <= SPARE_BYTES_MAX || self.lanes.is_empty() && may_stay_alone();
         if fits {
-            self.bytes += bytes;
+            self.bytes = bytes;
         }
         fits
     }
