@@ -29,9 +29,10 @@ use std::sync::Arc;
 /// **These calls can wait for a suspended thread:**
 ///
 /// - Clones of one `SharedSender` wait for each other, also in `try_send` and beyond the limit of `send_timeout`.
-/// - Making a sender, dropping one that never sent, and `stats` share the short lock of the receiver's table of lanes.
-///   So do the receiver's `len`, `is_empty`, merging and drop, and receiving behind another receiver, from a group or
-///   from an outbox.
+/// - Making a sender and `stats` share the short lock of the receiver's table of lanes. So do the receiver's `len`,
+///   `is_empty`, merging and drop, and receiving behind another receiver, from a group or from an outbox. The drop of a
+///   sender can hold that lock, but does not wait for it.
+/// - `Sender::source` waits for a clone that is being made or dropped.
 /// - Making a receiver, a group or an outbox shares a short lock of the engine with `stats`.
 /// - Receiving the next run can take the short lock of the overflow queue, which a pass takes, too.
 /// - A group's backlog has a short lock. A broadcaster takes it to number its own message, or to take slots back. A

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Before that, a receiver that is a [stage](super::progress) finds out whether it ends early. One that has only the
-//! lanes of groups drops no message, and needs no barrier. Neither does one need it whose senders have all ended.
+//! lanes of groups drops no message, and needs no barrier. Nor does a receiver whose senders have all ended.
 //!
 //! No destructor of a message runs before the senders, the dispatcher and the closing threads have been told, since a
 //! destructor can wait for other threads.
@@ -108,8 +108,11 @@ fn leave(
         heavy!("receiver.leave.heavy");
     }
 
-    let in_order = incoming.sorted_values().filter_map(|it| it.lane());
-    let unread: u64 = in_order.map(|lane| take_unread(lane.clone())).sum();
+    let mut in_order: SmallVec<[_; 4]> =
+        incoming.sorted_values().filter_map(|it| it.lane()).collect();
+    // So the messages of successive clones keep their order. A clone can set a rank meanwhile, so each is read once.
+    in_order.sort_by_cached_key(|lane| lane.state().tenure.rank());
+    let unread: u64 = in_order.into_iter().map(|lane| take_unread(lane.clone())).sum();
     shard.add_discarded(discarded + if are_discarded { unread } else { 0 });
     endpoint.set_discards_counted();
 

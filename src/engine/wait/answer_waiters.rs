@@ -1,6 +1,6 @@
 //! The tasks that wait for an answer. Only the end of the engine wakes them here.
 //!
-//! Each request enters a list and leaves it. While all tasks run on one thread, that is the list of the clock's waiters.
+//! Each request enters a list and leaves it. While all tasks share a thread, that is the list of the clock's waiters.
 //! With several threads, it would take a cache line from them that each claim reads. So answers then have several lists
 //! of their own, and a thread always uses the same one.
 //!

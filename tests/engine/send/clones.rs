@@ -213,6 +213,19 @@ fn clones_stamp_behind_the_unread_stamps_of_others() {
 }
 
 #[test]
+fn a_receiver_that_ends_returns_the_messages_of_successive_clones_in_order() {
+    for earlier in 0..4 {
+        let Visited { tx, mut rx, .. } = visited(0, true);
+        for _ in 0..earlier {
+            tx.clone().send(0).unwrap();
+            rx.recv().unwrap();
+        }
+        (0..20).for_each(|value| tx.clone().send(value).unwrap());
+        assert_eq!(rx.into_unread(), Vec::from_iter(0..20));
+    }
+}
+
+#[test]
 fn successive_clones_keep_their_lane_and_their_order_beside_a_held_shard() {
     let Visited { tx, mut rx, .. } = visited(3, true);
     hold_shard(&rx.address(), || {

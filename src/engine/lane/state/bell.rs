@@ -103,6 +103,18 @@ impl LaneState {
         self.sender.flags.fetch_or(IS_NEW, Relaxed);
     }
 
+    /// Notes that the sweeper has to learn of a first message. True if the caller has to leave it a note.
+    pub(crate) fn set_noted(&self) -> bool {
+        // Relaxed: the caller has rung, and that fence releases the message to `clear_noted`.
+        !self.is_noted.swap(true, Relaxed)
+    }
+
+    /// Notes that a sweep has taken the note. It reads the lane next.
+    pub(crate) fn clear_noted(&self) {
+        // Acquire: pairs with `set_noted`. The sweep finds the message of each clone that has left no further note.
+        self.is_noted.swap(false, ord!("lane.noted.take", Acquire));
+    }
+
     /// Notes that the sender has seen to the number of its first publication, and allocates its spare reservations.
     pub(crate) fn finish_first_message(&self) {
         // Relaxed: only the sender reads the flag.

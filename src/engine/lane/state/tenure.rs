@@ -12,15 +12,15 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use super::{LaneCounts, LaneState};
-use crate::sync::Count;
+use crate::sync::{Count, unique_id};
 
 /// What changes when a clone takes a lane over.
 #[derive(Default)]
 pub(crate) struct Tenure {
     start: Count,
     is_spare: AtomicBool,
-    /// Whether the sweeper has a note of a first message. One note serves all senders until the next sweep.
-    is_noted: AtomicBool,
+    /// 0 unless the lane has replaced a spare.
+    rank: Count,
 }
 
 impl Tenure {
@@ -51,16 +51,14 @@ impl Tenure {
         self.is_spare.load(Relaxed)
     }
 
-    /// Notes that the sweeper has to learn of a first message. True if the caller has to leave it a note.
-    pub(crate) fn set_noted(&self) -> bool {
-        // Relaxed, both: an old value needs a sweep that is under way, and no stamped call waits for such a sweep.
-        !self.is_noted.load(Relaxed) && !self.is_noted.swap(true, Relaxed)
+    /// Notes that a new lane replaces a spare, whose unread messages are older than its own.
+    pub(crate) fn rank_last(&self) {
+        self.rank.set(unique_id() + 1);
     }
 
-    /// Notes that a sweep has taken the note. It reads the lane next.
-    pub(crate) fn clear_noted(&self) {
-        // Relaxed: see `set_noted`.
-        self.is_noted.store(false, Relaxed);
+    /// Returns a number that is above the rank of the spare which the lane has replaced, or 0 if there is none.
+    pub(crate) fn rank(&self) -> u64 {
+        self.rank.get()
     }
 
     /// Splits the counts of the lane: the unread messages of the earlier senders, and all of the current one.

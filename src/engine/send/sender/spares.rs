@@ -68,20 +68,27 @@ impl<T: Send + 'static> Spares<T> {
     /// Takes a spare over, or opens a new lane.
     #[inline(always)]
     pub(super) fn lane_for_clone_of(&self, original: &OwnLane<T>) -> OwnLane<T> {
-        let mut slots = original.writer.producer.capacity() as usize;
         if let Some(mut guard) = self.try_lock()
             && let Some(list) = guard.as_mut()
             && let Some(mut spare) = list.pop()
         {
             drop(guard);
-            if spare.try_take_over() {
-                return spare;
-            }
-            if slots < CAPACITY_MAX && OwnLane::<T>::bytes_with(2 * slots) <= ONLY_SPARE_BYTES_MAX {
-                slots *= 2;
-            }
+            return if spare.try_take_over() { spare } else { Self::successor_of(&spare) };
         }
-        OwnLane::open_or_closed(&original.writer.shard, &original.endpoint, slots)
+        let OwnLane { writer, endpoint, .. } = original;
+        OwnLane::open_or_closed(&writer.shard, endpoint, endpoint.capacity)
+    }
+
+    /// Opens the lane that replaces a spare with too few free slots. It has twice the slots, if it can stay then.
+    #[cold]
+    fn successor_of(OwnLane { writer, endpoint, .. }: &OwnLane<T>) -> OwnLane<T> {
+        let mut slots = writer.producer.capacity() as usize;
+        if slots < CAPACITY_MAX && OwnLane::<T>::bytes_with(2 * slots) <= ONLY_SPARE_BYTES_MAX {
+            slots *= 2;
+        }
+        let lane = OwnLane::open_or_closed(&writer.shard, endpoint, slots);
+        lane.state().tenure.rank_last();
+        lane
     }
 
     /// Keeps the lane of a dropped clone, or ends it. The clone has tried to claim its numbers.
