@@ -117,7 +117,7 @@ fn a_takeover_beside_a_receiver_that_leaves() {
     reach(if is_sent { "sent" } else { "returned" });
 }
 
-/// E3.
+/// E3: the value is counted in the report, or comes back.
 fn a_takeover_beside_the_end_of_the_engine() {
     must_reach(&["sent", "refused"]);
     let engine = engine(2, 2);
@@ -125,9 +125,11 @@ fn a_takeover_beside_the_end_of_the_engine() {
     let visitor = visit(tx, 1);
     let report = engine.close(Duration::ZERO);
     let (is_sent, ..) = visitor.join().unwrap();
-    assert_eq!(next(&mut rx).is_ok(), is_sent);
-    // As on any lane, a value that is just being returned may be counted, too.
-    assert!(!(is_sent && report.is_clean()));
+    if is_sent {
+        assert_eq!(report.left[0].unread + report.left[0].unnumbered, 1);
+    } else {
+        assert_eq!(next(&mut rx), Err(TryRecvError::Closed));
+    }
     reach(if is_sent { "sent" } else { "refused" });
 }
 

@@ -26,8 +26,8 @@ use crate::sync::{Arc, ENTRIES_KEPT, Mechanism, SPARES_POLLS, SpinGuard, SpinLoc
 const SPARES_MAX: usize = ENTRIES_KEPT;
 /// Their allocations have at most so many bytes together. Of most spares, only a small ring is resident.
 const SPARE_BYTES_MAX: usize = 4 << 20;
-/// A spare that is alone may have allocated so many, if it has used only those few. Otherwise each waiting message of a
-/// channel with a large capacity would keep a lane.
+/// A spare that is alone may have so many bytes, if it has used at most [`SPARE_BYTES_MAX`]. Otherwise each waiting
+/// message of a channel with a large capacity would keep a lane.
 const ONLY_SPARE_BYTES_MAX: usize = 64 << 20;
 /// So many dropped clones without numbers are remembered. The pass that numbers them numbers the earlier ones, too.
 const UNNUMBERED_MAX: usize = 4;
