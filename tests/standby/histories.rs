@@ -104,7 +104,7 @@ enum Process {
     None,
     Mirror(mainspring::journal::Mirror),
     /// With the book as this writer knows it.
-    Writer(Running, Vec<Vec<u8>>),
+    Writer(Box<Running>, Vec<Vec<u8>>),
 }
 
 /// Takes one step. Adds each confirmed order to `confirmed`.
@@ -120,7 +120,7 @@ fn step(
         Process::Mirror(mirror) if rng.u8(..4) > 0 => Process::Mirror(mirror),
         Process::Mirror(mirror) => {
             let writer = writer_of(machine.claim(mirror)?)?;
-            Process::Writer(writer, book_in(&machine.disk.fork(0).folder()))
+            Process::Writer(Box::new(writer), book_in(&machine.disk.fork(0).folder()))
         }
         Process::Writer(mut writer, mut book) => {
             for order in (4 * id..).take(rng.usize(1..=4)).map(order) {
