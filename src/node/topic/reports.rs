@@ -118,7 +118,7 @@ pub(super) fn push<T: Send + 'static>(sender: &mut Sender<T>, to: &Address<()>, 
     match sender.try_send(value) {
         Err(TrySendError::Full(value)) => {
             // A lane that has ended gets its numbers in the next pass, so the new one does not overtake it.
-            *sender = sender.clone();
+            *sender = sender.with_new_lane();
             to.assign_sent();
             sender.try_send(value).is_ok()
         }

@@ -113,6 +113,11 @@ impl<T: Send + 'static> Sender<T> {
         Self::new(OwnLane::open_or_closed(shard, endpoint, endpoint.capacity), OnceCell::new())
     }
 
+    /// Makes another sender to the same receiver. Unlike a clone, it takes no lane over, and leaves no spare.
+    pub(crate) fn with_new_lane(&self) -> Self {
+        Self::join_or_closed(&self.address())
+    }
+
     /// Has the lane end with this sender, which from now on keeps no spare lane alive either.
     pub(super) fn leave_spares(&mut self) {
         self.spares = OnceCell::with_value(None);
@@ -411,7 +416,7 @@ impl<T: Send + 'static> Sender<T> {
     }
 
     /// Withdraws the messages that the receiver has not begun, if it [allows](crate::Receiver::allow_recalls) that.
-    /// Returns their indices among all messages of this sender, which is no clone.
+    /// Returns their indices among all messages of this sender, whose lane has to be [new](Self::with_new_lane).
     pub(crate) fn recall(&self) -> std::ops::Range<u64> {
         debug_assert_eq!(self.lane.state().tenure.start(), 0, "the lane has had other senders");
         self.lane.state().decide_below(self.lane.writer.producer.tail())
@@ -484,7 +489,7 @@ impl<T: Send + 'static> Clone for Sender<T> {
                 let shared = OnceCell::with_value(Some(spares.clone()));
                 Self::new(spares.lane_for_clone_of(&self.lane), shared)
             }
-            None => Self::join_or_closed(&self.address()),
+            None => self.with_new_lane(),
         }
     }
 }
