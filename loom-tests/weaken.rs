@@ -121,6 +121,12 @@ const HIDDEN: &[(&str, &str, &str)] = &[
         "group.tell.fence=none",
         "a_try_finds_the_last_broadcast_of_a_stream",
     ),
+    // The fence after a claim is none on x86.
+    (
+        "lane.kept.release=Relaxed",
+        "claim.fence=none",
+        "a_stamp_beside_the_receiver_that_frees_its_cells",
+    ),
     // Loom has no step between a store and the fence that follows.
     ("pins.pending=Relaxed", "pins.take.heavy=none", "a_read_point_is_no_lower_than_what_was_read"),
 ];

@@ -30,6 +30,8 @@ const UNSAFE: &[&str] = &[
     "src/engine/lane/producer/mod.rs",
     "src/engine/lane/producer/take_back.rs",
     "src/engine/lane/ring.rs",
+    "src/engine/lane/state/cells.rs",
+    "src/engine/lane/state/stamps.rs",
     "src/engine/send/frame/region.rs",
     "src/engine/send/outbox/any_box.rs",
     "src/engine/send/sender/mod.rs",

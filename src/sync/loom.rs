@@ -59,6 +59,25 @@ impl<T> UnsafeCell<MaybeUninit<T>> {
     }
 }
 
+/// Marks memory that a thread uses without owning it. A model fails unless each use happens before the end of the loan.
+#[derive(Default)]
+pub(crate) struct Loan(loom::cell::UnsafeCell<()>);
+
+#[expect(unsafe_code, reason = "loom's cell is not `Sync`")]
+// SAFETY: the cell has no data.
+unsafe impl Sync for Loan {}
+
+impl Loan {
+    pub(crate) fn note_use(&self) {
+        self.0.with(|_| ());
+    }
+
+    /// Notes that the owner may free the memory.
+    pub(crate) fn end(&self) {
+        self.0.with_mut(|_| ());
+    }
+}
+
 /// A box that one thread sets. loom sees its publication, so another thread may use the atomics in it.
 pub(crate) struct OnceBox<T> {
     value: once_cell::race::OnceBox<T>,

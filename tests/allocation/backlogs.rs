@@ -286,32 +286,50 @@ fn almost_open_channel() -> (Sender<u8>, Receiver<u8>) {
     ends
 }
 
+/// What the manual gives for the cells of a lane without a backlog.
+const CELL_BYTES: isize = 1300;
+
 #[test]
-fn an_open_lane_keeps_one_ring_of_cells_for_its_largest_backlog() {
+fn an_open_lane_keeps_the_cells_for_a_short_backlog() {
     let mut ends = almost_open_channel();
-    let bytes = kept_by(|| [1, 8].into_iter().for_each(|len| stamp_and_read(&mut ends, len)));
-    assert!(parts::is_open(&ends.0) && bytes < 700, "{bytes} bytes");
+    let first = kept_by(|| [1, 8].into_iter().for_each(|len| stamp_and_read(&mut ends, len)));
+    assert!(parts::is_open(&ends.0) && first < 700, "{first} bytes");
     assert_eq!(asked_by(|| (0..10_000).for_each(|_| stamp_and_read(&mut ends, 8))), (0, 0));
 
-    // The rings have 64, 256 and 1,024 cells, and only the last one stays.
-    let bytes = kept_by(|| stamp_and_read(&mut ends, 500));
-    assert!(bytes <= 8 * 1024, "{bytes} bytes");
-    assert_eq!(asked_by(|| (1..=500).for_each(|len| stamp_and_read(&mut ends, len))), (0, 0));
+    let bytes = kept_by(|| stamp_and_read(&mut ends, 64));
+    assert!(bytes <= 1024, "{bytes} bytes");
+    assert_eq!(asked_by(|| (1..=64).for_each(|len| stamp_and_read(&mut ends, len))), (0, 0));
+}
+
+/// The sender does not call again, and the receiver reads no more than the backlog.
+#[test]
+fn the_cells_of_a_backlog_are_bounded_and_its_receiver_frees_them() {
+    for len in [145, 401, 913, 5000, 1 << 16] {
+        let (mut tx, mut rx) = almost_open_channel();
+        // The slots grow now.
+        tx.send_batch(vec![0; 1 << 16]).unwrap();
+        read_all(&mut rx);
+        parts::open_with_next_call(&mut tx);
+        assert_eq!(tx.send_stamped(0).unwrap(), rx.recv().unwrap().0);
+
+        let peak = kept_by(|| (0..len).for_each(|_| _ = tx.send_stamped(0).unwrap()));
+        assert!(peak <= 17 * len + CELL_BYTES, "{peak} bytes for {len} stamps");
+        let left = peak + kept_by(|| (0..len).for_each(|_| _ = rx.recv().unwrap()));
+        assert!(left <= 0, "{left} bytes after {len} stamps");
+
+        tx.send_stamped(0).unwrap();
+        assert!(parts::is_open(&tx), "the sender is as fast as before");
+    }
 }
 
 #[test]
-fn a_lane_that_has_closed_frees_the_cells_of_its_backlog() {
-    let mut ends = almost_open_channel();
+fn a_receiver_that_is_dropped_frees_the_cells_of_its_backlog() {
+    let (mut tx, rx) = almost_open_channel();
     let bytes = kept_by(|| {
-        stamp_and_read(&mut ends, 500);
-        for _ in 0..1000 {
-            ends.0.send(0).unwrap();
-            assert_eq!(read_all(&mut ends.1), 1);
-        }
-        assert!(!parts::is_open(&ends.0));
-        stamp_and_read(&mut ends, 1);
+        (0..5000).for_each(|_| _ = tx.send_stamped(0).unwrap());
+        drop(rx);
     });
-    assert!(bytes < 700, "{bytes} bytes");
+    assert!(bytes < CELL_BYTES, "{bytes} bytes");
 }
 
 #[test]

@@ -13,9 +13,9 @@
 //! The runs of one receiver never overlap. So inboxes, progress and merges know nothing of stamps.
 //!
 //! **Each look reads all open lanes.** A lane closes when a number of looks have found it silent, so each stamp pays
-//! for a bounded number of reads. The holder also closes the lane of a writer that is slow to finish its claim, and
-//! numbers that message itself. It closes all lanes before it revokes a sender, removes a receiver, unites two shards,
-//! or ends the engine.
+//! for a bounded number of reads. After a backlog it closes at once, which frees its cells. The holder also closes the
+//! lane of a writer that is slow to finish its claim, and numbers that message itself. It closes all lanes before it
+//! revokes a sender, removes a receiver, unites two shards, or ends the engine.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -33,9 +33,11 @@ pub(super) struct OpenLanes {
     lanes: Vec<OpenLane>,
     /// The lanes that have a stamp to hand out: the receiver, the stamp's number, and the index of the lane.
     heads: BinaryHeap<Reverse<(usize, u64, usize)>>,
-    /// Whether a lane is closed or closing, or has outgrown a ring of cells.
+    /// Whether a lane is closed or closing.
     needs_tidying: bool,
-    /// The holder may be a thread that spins. So it leaves outgrown rings to their writers, which free them later.
+    /// Whether the current look has found a ring of cells that is long or outgrown.
+    may_free_cells: bool,
+    /// The holder may be a thread that spins (W8). So it leaves all rings to their writers, which free them later.
     pub(super) keeps_rings: bool,
 }
 
@@ -57,6 +59,10 @@ impl OpenLanes {
     #[inline(always)]
     pub(super) fn is_empty(&self) -> bool {
         self.lanes.is_empty()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.lanes.len()
     }
 
     pub(super) fn add(&mut self, state: Arc<LaneState>, route: Route) {
@@ -102,13 +108,16 @@ impl OpenLanes {
                 lane.state.set_opening(Opening::Closing);
                 self.needs_tidying = true;
             }
-            self.needs_tidying |= !(is_silent || self.keeps_rings) && lane.cells.is_outgrown();
+            self.may_free_cells |= lane.cells.is_long() || lane.cells.is_outgrown();
         }
     }
 
-    /// Ends a look. Closes the lanes that have ended or have been silent for long, and forgets all closed ones.
+    /// Ends a look. Closes the lanes that have ended or have been silent, and forgets all closed ones.
     #[inline(always)]
     pub(super) fn finish_look(&mut self) {
+        if std::mem::take(&mut self.may_free_cells) && !self.keeps_rings {
+            self.free_cells();
+        }
         if self.needs_tidying {
             self.tidy();
         }
@@ -210,25 +219,39 @@ impl OpenLanes {
         claims.sort_unstable_by_key(|claim| claim.last);
     }
 
+    /// Leaves the outgrown rings. Begins to close each lane with a long ring whose writer has not gone on.
+    #[inline(never)]
+    fn free_cells(&mut self) {
+        for OpenLane { state, cells, is_closed, .. } in &mut self.lanes {
+            state.leave_outgrown(cells);
+            if cells.is_long() && !*is_closed && !state.has_stamps() {
+                state.set_opening(Opening::Closing);
+                self.needs_tidying = true;
+            }
+        }
+    }
+
     #[cold]
     fn tidy(&mut self) {
         // Pairs with the fence of a writer: this thread finds its stamp, or the writer finds that the lane is closing.
         fence!("stamps.silent.fence", SeqCst);
         self.needs_tidying = false;
         self.lanes.retain_mut(|lane| {
-            if lane.is_closed {
-                return false;
+            if !lane.is_closed {
+                if lane.state.is_open() {
+                    return true;
+                }
+                if lane.state.has_stamps() {
+                    lane.state.set_opening(Opening::Open);
+                    lane.silent_looks = 0;
+                    return true;
+                }
+                lane.state.set_opening(Opening::Closed);
             }
             if !self.keeps_rings {
-                lane.state.leave_outgrown(&mut lane.cells);
+                lane.state.free_long_ring(&lane.cells);
             }
-            if lane.state.is_open() {
-                return true;
-            }
-            let stays = lane.state.has_stamps();
-            lane.state.set_opening(if stays { Opening::Open } else { Opening::Closed });
-            lane.silent_looks = 0;
-            stays
+            false
         });
     }
 

@@ -89,8 +89,8 @@ impl LaneState {
             // Relaxed: released below. The position is there already, unless this is a lane of an outbox that the
             // dispatcher has not heard of yet.
             self.end.store(position, Relaxed);
-            // Release: pairs with the barrier of a receiver that leaves, for the position. Relaxed failing: tries again
-            // with what it has seen.
+            // Release: pairs with the barrier of a receiver that leaves, for the position. A receiver that needs no
+            // barrier has acquired the lane's end. Relaxed failing: tries again with what it has seen.
             match self.sender.flags.compare_exchange(
                 seen,
                 seen | TAKEN_BACK,

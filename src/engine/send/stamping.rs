@@ -126,19 +126,22 @@ impl<T: Send + 'static> Writer<T> {
     /// Counts a stamped call that reserves its number. True if that should open the lane, which then has its cells.
     fn prepare_opening(&mut self) -> bool {
         let Self { shard, producer, stamper, stamped_calls, .. } = self;
-        let is_due = stamped_calls.count(producer.tail()) && Mechanism::Stamps.is_on();
-        let has_grown = stamper.as_ref().is_some_and(|it| it.cells().has_grown());
-        let lane = producer.state();
-        if !(is_due || has_grown) || !lane.is_closed_for_stamps() {
+        let (lane, tail) = (producer.state(), producer.tail());
+        let had_backlog = stamper.as_ref().is_some_and(|it| it.cells().is_long());
+        if had_backlog {
+            // The end of a backlog closes a lane, however busy its writer is.
+            *stamped_calls = StampedCalls::enough(tail - 1);
+        }
+        if !(stamped_calls.count(tail) && Mechanism::Stamps.is_on() && lane.is_closed_for_stamps())
+        {
             return false;
         }
 
-        // The backlog that needed these cells is over.
-        if has_grown && lane.set_cells(None) {
-            *stamper = None;
+        // Memory safety depends on this: the holder may have freed a long ring.
+        if had_backlog || stamper.is_none() {
+            *stamper = Stamper::renew(shard, lane, producer.lane().capacity() as u64, false);
         }
-        let new = || Stamper::new(shard, producer.lane().capacity() as u64, false);
-        is_due && lane.set_cells(Some(stamper.get_or_insert_with(new).cells()))
+        stamper.is_some()
     }
 
     /// Has the next stamped call open the lane. For tests.

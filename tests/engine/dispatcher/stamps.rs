@@ -78,6 +78,27 @@ fn the_cells_grow_with_a_backlog_at_any_capacity() {
     }
 }
 
+/// The holder turns a few stamps into claims. It writes many as runs of their own.
+#[test]
+fn stamps_between_reservations_keep_their_order() {
+    for between in [0, 1, 2, 3, 70] {
+        let engine = Engine::new();
+        let (first, mut rx) = open_channel(&engine);
+        let mut senders = [first.clone(), first.clone(), first];
+        let mut told = Vec::from_iter(senders.iter_mut().flat_map(|tx| stamp_many(tx, 10)));
+        assert_eq!(read_all(&mut rx), std::mem::take(&mut told));
+
+        for round in 0..6 {
+            let tx = &mut senders[round % 3];
+            tx.send(1000).unwrap();
+            told.push((tx.stamped().unwrap(), 1000));
+            told.extend((0..between).map(|nth| stamp(&mut senders[nth % 3], nth as u64)));
+        }
+        assert!(senders.iter().all(is_open));
+        assert_eq!(read_all(&mut rx), told, "{between} stamps");
+    }
+}
+
 #[test]
 fn a_silent_lane_closes_and_opens_again() {
     let engine = Engine::new();

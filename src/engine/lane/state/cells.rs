@@ -2,19 +2,26 @@
 //!
 //! No thread clears a cell: it is old if it is not above the lane's last number.
 //!
-//! **The cells follow the backlog.** The writer goes on in a larger ring when it finds more than half of the cells in
-//! use. Each ring owns the next one. So the holder of the shard finds the later rings, and frees a ring by leaving it.
+//! **The cells follow the backlog.** The writer goes on in a larger ring when it finds more than half of the cells in use.
+//! Each ring owns the next one. So the holder of the shard finds the later rings, and frees a ring by leaving it.
+//!
+//! **The writer owns no ring**, since it may never call again. When a backlog is handed out and no stamp has followed,
+//! the holder closes the lane, and frees a [long](Cells::is_long) ring.
+
+#![expect(unsafe_code, reason = "the writer has the address of its cells")]
 
 use std::ops::Range;
+use std::ptr::NonNull;
+use std::sync::Weak;
 
 use spin::RwLock;
 
 use crate::engine::clock::{ClockCell, Seq, SeqCell, SeqState};
 use crate::engine::lane::Run;
-use crate::sync::{Arc, Count, FIRST_CELLS, OnceBox, prefetch, prefetch_to_write};
+use crate::sync::{
+    Arc, CELLS_KEPT, Count, FIRST_CELLS, Loan, OnceBox, prefetch, prefetch_to_write,
+};
 
-/// Each ring of cells is so many times as long as the last.
-const GROWTH: u64 = 4;
 const CELLS_PER_LINE: u64 = 8;
 /// The holder has the processor fetch at most so many cells before it reads the first.
 const CELLS_AHEAD: u64 = 32 * CELLS_PER_LINE;
@@ -22,25 +29,30 @@ const CELLS_AHEAD: u64 = 32 * CELLS_PER_LINE;
 /// A ring of cells, for the positions from `start` on, and before the start of the next.
 pub(crate) struct Cells {
     start: u64,
-    numbers: Arc<[SeqCell]>,
+    numbers: Box<[SeqCell]>,
     /// The time of each claim. Empty without timestamps.
     times: Box<[Count]>,
     next: OnceBox<Arc<Self>>,
+    /// The writer uses the ring without a reference that counts.
+    pub(super) loan: Loan,
 }
 
-/// The oldest ring that a lane may need. The holder finds it here when the lane opens, and so do reports.
+/// Owns the oldest ring that a lane may need. The holder finds it here when the lane opens, and so do reports.
 ///
-/// The writer replaces it while the lane is closed, and the holder while the lane is open. No thread waits for the
-/// lock, and a thread that fails to get it only frees a ring or opens the lane later. So loom does not control it.
+/// The writer sets a first ring while the lane is closed. The holder replaces only a ring that it knows. No thread waits
+/// for the lock, and a thread that fails to get it only frees a ring or opens the lane later. So loom does not control
+/// it.
 #[derive(Default)]
 pub(super) struct OldestCells(RwLock<Option<Arc<Cells>>>);
 
 /// The writer's end of the cells.
 pub(crate) struct CellWriter {
-    /// The last ring.
-    ring: Arc<Cells>,
+    /// The last ring. The lane owns it.
+    ring: Weak<Cells>,
     /// Its cells, one load nearer. Each stamp waits for that address.
-    numbers: Arc<[SeqCell]>,
+    numbers: NonNull<[SeqCell]>,
+    /// Whether that ring is [long](Cells::is_long), so that the holder may have freed it.
+    is_long: bool,
     /// The cells of the positions before this one are free.
     free_end: u64,
     /// The number of slots of the lane.
@@ -67,7 +79,19 @@ impl Cells {
             numbers: (0..len).map(|_| SeqCell::default()).collect(),
             times: (0..if has_times { len } else { 0 }).map(|_| Count::default()).collect(),
             next: OnceBox::default(),
+            loan: Loan::default(),
         })
+    }
+
+    fn len(&self) -> u64 {
+        self.numbers.len() as u64
+    }
+
+    /// Whether a backlog has made the ring so long that a silent lane must not keep it. Its later rings are long, too.
+    /// A prefaulted lane keeps its only ring.
+    #[inline(always)]
+    pub(crate) fn is_long(&self) -> bool {
+        self.len() > CELLS_KEPT && self.start > 0
     }
 
     /// Returns the ring that has the cell of a position: this one, or a later one.
@@ -112,6 +136,11 @@ impl Cells {
     pub(super) fn time(&self, position: u64) -> u64 {
         self.times.get(self.index(position)).map_or(0, Count::get)
     }
+
+    /// With timestamps: notes the time of a stamp, whose cell is free.
+    pub(super) fn set_time(&self, position: u64, at: u64) {
+        self.times[self.index(position)].set(at);
+    }
 }
 
 #[inline(always)]
@@ -131,37 +160,68 @@ impl OldestCells {
         self.0.try_read()?.clone()
     }
 
-    /// Replaces the ring. False while another thread reads it.
-    pub(super) fn try_set(&self, cells: Option<Arc<Cells>>) -> bool {
+    /// Replaces the ring if `is_due` is true for it. False if it is not, or while another thread reads the ring.
+    fn try_replace_if(
+        &self,
+        is_due: impl FnOnce(Option<&Arc<Cells>>) -> bool,
+        new: Option<Arc<Cells>>,
+    ) -> bool {
+        let held = self.0.try_write().filter(|held| is_due(held.as_ref()));
         // The old ring is freed after the lock is released.
-        self.0.try_write().map(|mut held| std::mem::replace(&mut *held, cells)).is_some()
+        held.map(|mut held| std::mem::replace(&mut *held, new)).is_some()
+    }
+
+    /// Replaces the ring `old`. False if the lane has another one, or while another thread reads it.
+    pub(super) fn try_replace(&self, old: &Arc<Cells>, new: Option<Arc<Cells>>) -> bool {
+        self.try_replace_if(|held| held.is_some_and(|held| Arc::ptr_eq(held, old)), new)
+    }
+
+    /// Replaces all rings by a first one for a lane with this capacity. With `is_whole`, that has a cell for each slot.
+    /// None while another thread reads the old ones.
+    pub(super) fn try_renew(
+        &self,
+        capacity: u64,
+        is_whole: bool,
+        has_times: bool,
+    ) -> Option<CellWriter> {
+        let len = if is_whole { capacity } else { capacity.min(FIRST_CELLS) };
+        let ring = Cells::new(0, len, has_times);
+        let writer = CellWriter::at(&ring, capacity);
+        self.try_replace_if(|_| true, Some(ring)).then_some(writer)
     }
 }
 
+// SAFETY: the pointer stands for a shared reference to atomics.
+unsafe impl Send for CellWriter {}
+// SAFETY: the same.
+unsafe impl Sync for CellWriter {}
+
 impl CellWriter {
-    /// Allocates the first ring of a lane with this capacity. With `is_whole`, that has a cell for each slot.
-    pub(crate) fn new(capacity: u64, is_whole: bool, has_times: bool) -> Self {
-        let len = if is_whole { capacity } else { capacity.min(FIRST_CELLS) };
-        let ring = Cells::new(0, len, has_times);
-        Self { numbers: ring.numbers.clone(), ring, free_end: 0, capacity }
+    fn at(ring: &Arc<Cells>, capacity: u64) -> Self {
+        let (numbers, is_long) = (NonNull::from(&*ring.numbers), ring.is_long());
+        Self { ring: Arc::downgrade(ring), numbers, is_long, free_end: 0, capacity }
     }
 
-    /// Whether the last ring is one that a backlog has made necessary.
-    pub(crate) fn has_grown(&self) -> bool {
-        self.ring.start > 0
+    /// Whether the last ring is [long](Cells::is_long). The lane must not open again with it.
+    pub(crate) fn is_long(&self) -> bool {
+        self.is_long
     }
 
-    /// Returns how much memory the last ring and all outgrown ones can take.
-    pub(crate) fn bytes_max(&self) -> usize {
-        2 * (size_of_val(&*self.ring.numbers) + size_of_val(&*self.ring.times))
+    /// Returns the address of the next stamp's cell, and has the processor fetch later ones.
+    #[inline(always)]
+    pub(super) fn next_cell(&self, position: u64) -> *const SeqCell {
+        let (first, mask) = (self.numbers.cast::<SeqCell>().as_ptr(), self.numbers.len() - 1);
+        let cell = |position| first.wrapping_add(position as usize & mask).cast_const();
+        // A locked instruction waits for the stores before it. So their cache lines should be here already.
+        prefetch_to_write(cell(position + 2 * CELLS_PER_LINE));
+        cell(position)
     }
 
-    pub(super) fn ring(&self) -> &Arc<Cells> {
-        &self.ring
-    }
-
-    fn len(&self) -> u64 {
-        self.ring.numbers.len() as u64
+    /// Returns the address of the last ring.
+    #[inline(always)]
+    pub(super) fn ring(&self) -> *const Cells {
+        debug_assert!(self.ring.strong_count() > 0, "the holder has freed the ring");
+        self.ring.as_ptr()
     }
 
     /// Whether the cell of a position is known to be free.
@@ -170,34 +230,22 @@ impl CellWriter {
         position < self.free_end
     }
 
-    /// Frees the cells before the position `assigned`, and begins a larger ring at `position` if that is due.
+    /// Frees the cells before the position `assigned`, and begins a larger ring at `position` if that is due. False if the
+    /// holder has freed the rings.
     #[cold]
-    pub(crate) fn make_free(&mut self, position: u64, assigned: u64) {
-        let len = self.len();
-        if len < self.capacity && position - assigned.max(self.ring.start) > len / 2 {
-            let (len, has_times) = (self.capacity.min(len * GROWTH), !self.ring.times.is_empty());
-            let next = || Box::new(Cells::new(position, len, has_times));
-            self.ring = self.ring.next.get_or_init(next).clone();
-            self.numbers = self.ring.numbers.clone();
+    pub(crate) fn make_free(&mut self, position: u64, assigned: u64) -> bool {
+        let Some(mut ring) = self.ring.upgrade() else { return false };
+        if ring.len() < self.capacity && position - assigned.max(ring.start) > ring.len() / 2 {
+            let len = (2 * ring.len()).max(CELLS_KEPT).min(self.capacity);
+            let next = || Box::new(Cells::new(position, len, !ring.times.is_empty()));
+            ring = ring.next.get_or_init(next).clone();
+            *self = Self::at(&ring, self.capacity);
         }
 
         // With a cell for each slot, a free slot has a free cell.
-        let (start, len) = (self.ring.start, self.len());
+        let (start, len) = (ring.start, ring.len());
         self.free_end = if len < self.capacity { assigned.max(start) + len } else { u64::MAX };
-    }
-
-    /// With timestamps: notes the time of the next stamp, whose cell is free.
-    pub(crate) fn set_time(&self, position: u64, at: u64) {
-        self.ring.times[self.ring.index(position)].set(at);
-    }
-
-    /// Returns the cell of the next stamp, and has the processor fetch later ones.
-    #[inline(always)]
-    pub(super) fn next_cell(&self, position: u64) -> &SeqCell {
-        // A locked instruction waits for the stores before it. So their cache lines should be here already.
-        let cell = |position| &self.numbers[index_of(position, &self.numbers)];
-        prefetch_to_write(cell(position + 2 * CELLS_PER_LINE));
-        cell(position)
+        true
     }
 }
 

@@ -8,8 +8,8 @@ use crate::engine::receive::{Endpoint, OutgoingLane};
 use crate::engine::send::writer::Writer;
 use crate::sync::{Arc, Budget};
 
-/// A lane takes at most about so many bytes beside its slots and cells: its state, its entries, and its reservations.
-const LANE_BYTES: usize = 2048;
+/// A silent lane takes about so many bytes beside its slots: its state, its entries, its reservations and its cells.
+const LANE_BYTES: usize = 4096;
 
 /// A lane to one receiver, with its write end. Dropping it ends the lane.
 pub(crate) struct OwnLane<T: Send + 'static> {
@@ -57,23 +57,19 @@ impl<T: Send + 'static> OwnLane<T> {
         self.writer.producer.lane().state()
     }
 
-    /// Returns about how much memory a lane with so many slots allocates, without cells.
+    /// Returns about how much memory a lane with so many slots allocates.
     pub(super) fn bytes_with(slots: usize) -> usize {
         slots.saturating_mul(size_of::<T>()).saturating_add(LANE_BYTES)
     }
 
     /// Returns about how much memory the lane has allocated.
     pub(super) fn bytes(&self) -> usize {
-        Self::bytes_with(self.writer.producer.lane().capacity()).saturating_add(self.cell_bytes())
+        Self::bytes_with(self.writer.producer.lane().capacity())
     }
 
     /// Returns about how much of that memory the lane can have written to.
     pub(super) fn used_bytes(&self) -> usize {
-        Self::bytes_with(self.writer.producer.ring_len() as usize).saturating_add(self.cell_bytes())
-    }
-
-    fn cell_bytes(&self) -> usize {
-        self.writer.stamper.as_ref().map_or(0, |stamper| stamper.cells().bytes_max())
+        Self::bytes_with(self.writer.producer.ring_len() as usize)
     }
 
     /// Whether the lane is not closed, and its sender has left nothing in it but messages.

@@ -15,8 +15,9 @@
 //! holds the shard. A step could then number another spare first. So until the next pass, a clone gets either the same
 //! lane, or a new one, which needs that pass to join.
 //!
-//! **The spares follow the demand**, without a timer. One more may stay for each clone that has found none after a lane
-//! had ended. So a single peak of clones leaves no spare. [`SPARES_MAX`] and [`SPARE_BYTES_MAX`] limit repeated peaks.
+//! **Only repeated demand makes spares**, so they need no timer. The limit of their number begins at 0. It rises by one
+//! when a clone finds no spare, after that limit has ended a lane. So a single peak of clones leaves no spare.
+//! [`SPARES_MAX`] and [`SPARE_BYTES_MAX`] bound what repeated peaks leave.
 
 use super::own_lane::OwnLane;
 use crate::engine::lane::{CAPACITY_MAX, LaneState};
