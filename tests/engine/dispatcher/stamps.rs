@@ -74,6 +74,11 @@ fn the_cells_grow_with_a_backlog_at_any_capacity() {
         for backlog in [1, 9, 17, 300, 70_000, 17].map(|len| len.min(capacity as u64)) {
             let told = hold_shard(&rx.address(), || stamp_many(&mut tx, backlog));
             assert!(read_all(&mut rx) == told, "{backlog} of {capacity}");
+
+            // The end of a long backlog closes the lane, and the next call opens it.
+            assert_eq!(is_open(&tx), backlog <= 128);
+            assert_eq!(Ok(stamp(&mut tx, 0)), rx.try_recv());
+            assert!(is_open(&tx));
         }
     }
 }
