@@ -333,6 +333,23 @@ fn a_receiver_that_is_dropped_frees_the_cells_of_its_backlog() {
 }
 
 #[test]
+fn the_reservations_of_senders_that_take_turns_leave_no_memory() {
+    let engine = Engine::builder().capacity(1 << 14).build().unwrap();
+    let ((first, one), (second, other)) = (engine.channel::<u8>(), engine.channel());
+    let (mut senders, mut merge) = ([first, second], Merge::new([one, other]).unwrap());
+    let mut round = |len: usize| {
+        for nth in 0..len {
+            senders[nth % 2].send(0).unwrap();
+            senders[nth % 2].stamped().unwrap();
+        }
+        assert_eq!(std::iter::from_fn(|| merge.try_recv().ok()).count(), len);
+    };
+    round(20);
+    let bytes = kept_by(|| round(20_000));
+    assert!(bytes < 16 << 10, "{bytes} bytes");
+}
+
+#[test]
 fn a_lane_that_stamps_now_and_then_takes_no_memory_for_that() {
     let (mut tx, mut rx) = Engine::new().channel::<u8>();
     let mut round = |is_stamped| {

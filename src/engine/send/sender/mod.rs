@@ -69,7 +69,8 @@ use spares::Spares;
 /// several times faster.
 ///
 /// Each clone begins with its whole capacity. So clones that send one message each never wait, and nothing limits their
-/// backlog, in which each message takes about 110 further bytes. For backpressure, use a `SharedSender`.
+/// backlog. Each message in it takes two slots and about 110 bytes, or several times that if threads clone at the same
+/// time. For backpressure, use a `SharedSender`.
 ///
 /// Spares take some [memory](crate::Builder#memory). In these cases, each clone allocates a lane, as
 /// [`Engine::sender`](crate::Engine::sender) does:
