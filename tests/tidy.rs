@@ -52,6 +52,7 @@ const UNSAFE: &[&str] = &[
     "src/sp/transport/system.rs",
     "src/supervise/handler.rs",
     "src/sync/cache.rs",
+    "src/sync/loom.rs",
     "src/sync/signals.rs",
     "src/sync/std.rs",
     "benches/slots.rs",

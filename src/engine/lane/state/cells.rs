@@ -2,8 +2,8 @@
 //!
 //! No thread clears a cell: it is old if it is not above the lane's last number.
 //!
-//! **The cells follow the backlog.** The writer goes on in a larger ring when it finds more than half of the cells in use.
-//! Each ring owns the next one. So the holder of the shard finds the later rings, and frees a ring by leaving it.
+//! **The cells follow the backlog.** The writer goes on in a larger ring when it finds more than half of the cells in
+//! use. Each ring owns the next one. So the holder of the shard finds the later rings, and frees a ring by leaving it.
 //!
 //! **The writer owns no ring**, since it may never call again. When a backlog is handed out and no stamp has followed,
 //! the holder closes the lane, and frees a [long](Cells::is_long) ring.
@@ -39,9 +39,9 @@ pub(crate) struct Cells {
 
 /// Owns the oldest ring that a lane may need. The holder finds it here when the lane opens, and so do reports.
 ///
-/// The writer sets a first ring while the lane is closed. The holder replaces only a ring that it knows. No thread waits
-/// for the lock, and a thread that fails to get it only frees a ring or opens the lane later. So loom does not control
-/// it.
+/// The writer sets a first ring while the lane is closed. The holder replaces only a ring that it knows. No thread
+/// waits for the lock, and a thread that fails to get it only frees a ring or opens the lane later. So loom does not
+/// control it.
 #[derive(Default)]
 pub(super) struct OldestCells(RwLock<Option<Arc<Cells>>>);
 
@@ -230,8 +230,8 @@ impl CellWriter {
         position < self.free_end
     }
 
-    /// Frees the cells before the position `assigned`, and begins a larger ring at `position` if that is due. False if the
-    /// holder has freed the rings.
+    /// Frees the cells before the position `assigned`, and begins a larger ring at `position` if that is due. False if
+    /// the holder has freed the rings.
     #[cold]
     pub(crate) fn make_free(&mut self, position: u64, assigned: u64) -> bool {
         let Some(mut ring) = self.ring.upgrade() else { return false };
