@@ -495,7 +495,16 @@ fn a_spinning_merge_leaves_outgrown_cells_to_their_sender() {
     parts::open_with_next_call(&mut tx);
     assert_eq!(tx.send_stamped(0).unwrap(), merge.recv().unwrap().0);
 
-    (0..500).for_each(|_| _ = tx.send_stamped(0).unwrap());
+    let peak = kept_by(|| (0..500).for_each(|_| _ = tx.send_stamped(0).unwrap()));
     assert!(parts::is_open(&tx));
     assert_eq!(kept_by(|| (0..500).for_each(|_| _ = merge.recv().unwrap())), 0);
+
+    // Plain messages let the lane close. The next stamped call then frees the cells.
+    for _ in 0..1000 {
+        tx.send(0).unwrap();
+        merge.recv().unwrap();
+    }
+    assert!(!parts::is_open(&tx));
+    let left = peak + kept_by(|| _ = tx.send_stamped(0).unwrap());
+    assert!(peak > CELL_BYTES && left <= 0, "{left} of {peak} bytes are left");
 }
