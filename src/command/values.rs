@@ -5,7 +5,7 @@
 use std::fmt::Display;
 use std::ops::{Bound, RangeBounds};
 use std::str::FromStr;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The names that options give to the values which a sign can only make wrong, or which may have one.
 pub(super) const QUANTITIES: [&str; 4] = ["N", "PORT", "SIZE", "TIME"];
@@ -109,6 +109,41 @@ pub(super) fn time_or_none(text: &str) -> Result<TimeOrNone, &'static str> {
     }
 }
 
+/// Parses a point in time: RFC 3339, or a time that is counted back from `now`. A point without a zone is in UTC.
+pub(super) fn point_in_time(text: &str, now: SystemTime) -> Result<SystemTime, &'static str> {
+    const FORM: &str = "give a time such as 2026-12-31T09:15:00Z, \"2026-12-31 10:15+01:00\" or 2026-12-31, \
+                        or a duration such as 15m, 2h or 7d";
+    // A bare number could be meant as a year, or as seconds since 1970.
+    let ago = text
+        .ends_with(char::is_alphabetic)
+        .then(|| time(text).ok().or_else(|| humantime::parse_duration(text).ok()));
+    match ago.flatten() {
+        Some(ago) => Ok(now.checked_sub(ago).unwrap_or(UNIX_EPOCH)),
+        None => date_and_time(&text.to_ascii_uppercase()).ok_or(FORM),
+    }
+}
+
+/// Parses RFC 3339 with a `T` or a space. The seconds may be left out, or the whole time of the day.
+fn date_and_time(text: &str) -> Option<SystemTime> {
+    let (date, rest) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));
+    let (clock, zone) = rest.split_at(rest.find(['Z', '+', '-']).unwrap_or(rest.len()));
+    let clock = clock.trim_end();
+    let seconds = if clock.len() == "00:00".len() { ":00" } else { "" };
+    let utc = humantime::parse_rfc3339(&format!("{date}T{clock}{seconds}Z")).ok()?;
+    if matches!(zone, "" | "Z") {
+        return Some(utc);
+    }
+
+    let (sign, offset) = zone.split_at(1);
+    let offset = humantime::parse_rfc3339(&format!("1970-01-01T{offset}:00Z")).ok()?;
+    let offset = offset.duration_since(UNIX_EPOCH).ok()?;
+    match sign {
+        "+" => utc.checked_sub(offset),
+        "-" => utc.checked_add(offset),
+        _ => None,
+    }
+}
+
 /// Checks that an address is a host and a port. The node looks the host up.
 pub(super) fn address(text: &str) -> Result<String, &'static str> {
     match text.rsplit_once(':') {
@@ -121,9 +156,9 @@ pub(super) fn address(text: &str) -> Result<String, &'static str> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use std::time::{Duration, UNIX_EPOCH};
 
-    use super::{number, size, size_within, time, time_or_none};
+    use super::{number, point_in_time, size, size_within, time, time_or_none};
 
     #[test]
     fn each_unit_of_a_size_is_a_power_of_two() {
@@ -148,6 +183,35 @@ mod tests {
         for (text, expected) in [("0", Some(Duration::ZERO)), ("-1", None), ("-inf", None)] {
             assert_eq!(time_or_none(text).unwrap().0, expected);
             assert!(time(text).is_err());
+        }
+    }
+
+    #[test]
+    fn a_point_in_time_has_a_zone_is_in_utc_or_lies_back_from_now() {
+        let day = 86_400_000;
+        let now = UNIX_EPOCH + Duration::from_millis(9 * day);
+        for (text, millis) in [
+            ("1970-01-02T00:00:01.5Z", day + 1500),
+            ("1970-01-02t00:00:01z", day + 1000),
+            ("1970-01-02 00:00:01", day + 1000),
+            ("1970-01-02 00:01", day + 60_000),
+            ("1970-01-02", day),
+            ("1970-01-02T05:30:00+05:30", day),
+            ("1970-01-01 23:00 -01:00", day),
+            ("15m", 9 * day - 900_000),
+            ("0.5s", 9 * day - 500),
+            ("0s", 9 * day),
+            ("7d", 2 * day),
+            ("1h30m", 9 * day - 5_400_000),
+        ] {
+            let expected = UNIX_EPOCH + Duration::from_millis(millis);
+            assert_eq!(point_in_time(text, now), Ok(expected), "{text}");
+        }
+        let dates =
+            ["1970-02-30", "1970-01-02T25:00", "1970-01-02T01:00+1", "1970-01-02T01:00Z01:00"];
+        for text in ["", "15", "-5m", "10:31", "inf", "é", "1970-01-02Té"].into_iter().chain(dates)
+        {
+            assert!(point_in_time(text, now).is_err(), "{text}");
         }
     }
 

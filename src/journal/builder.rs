@@ -195,6 +195,24 @@ impl<T: Send + 'static> Builder<T> {
         self
     }
 
+    /// Runs a closure at the start of each thread that the journal starts, for example to pin it to a core.
+    ///
+    /// A new thread has the cores of the thread that starts it. So without this, `save_async` of a pinned matcher
+    /// writes the snapshot on the matcher's core. The closure can go by the name of the current thread:
+    ///
+    /// | name | work |
+    /// |---|---|
+    /// | `mainspring-journal` | records the inputs |
+    /// | `mainspring-read` | reads ahead for one [`AsyncReader`](super::AsyncReader) |
+    /// | `mainspring-files` | runs one call of `save_async`, `prune_async` or `close_async` |
+    /// | `mainspring-mirror`, `mainspring-lease` | follow a stream, and keep its lease; set these on the `Stream` |
+    ///
+    /// If the closure panics, the thread still does its work.
+    pub fn on_thread_start(mut self, start: impl Fn() + Send + Sync + 'static) -> Self {
+        self.folder.thread_start = Some(Arc::new(start));
+        self
+    }
+
     /// Starts the thread that records the inputs. A journal without inputs records only ticks, until it is closed.
     ///
     /// # Blocking

@@ -105,10 +105,9 @@ impl<T> Journal<T> {
         self.running.shared.head_and_end().1?.err()
     }
 
-    /// Returns what the journal has written since its start.
+    /// Returns what the journal has written since its start, and how far its readers are behind.
     pub fn stats(&self) -> Stats {
-        let (_, clock_lead) = self.running.shared.time.lock().read();
-        let mut stats = Stats { clock_lead, ..self.running.shared.stats() };
+        let mut stats = self.running.shared.stats();
         if let Some(upstream) = &self.running.upstream {
             upstream.add_to(&mut stats);
         }
@@ -116,6 +115,12 @@ impl<T> Journal<T> {
     }
 
     /// Returns a reader of the entries after a sequence number: the stored ones, and then each new one.
+    ///
+    /// The [statistics](Self::stats) list the reader until it has ended, or is dropped.
+    ///
+    /// # Blocking
+    ///
+    /// Reads a few blocks near that number, to learn how many records follow.
     ///
     /// # Errors
     ///

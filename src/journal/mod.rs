@@ -4,12 +4,13 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `entry`, `error/`, `stats` | what users are told |
+//! | `entry`, `error/`, `stats/` | what users are told |
 //! | `raw`, `timers` | the codec for bytes; deadlines as plain data |
 //! | `files/` | the format, the calls of the disk, recovery, snapshots and checks |
 //! | `time`, `threads` | the time of the records; starting a thread |
+//! | `backlogs` | how far the readers are behind; their hold on the writer |
 //! | `shared` | how far the disk has got, and the wait for that |
-//! | `reader`, `async_reader` | entries from the files, for a thread and for a task |
+//! | `reader/` | entries from the files, for a thread and for a task |
 //! | `writer` | the thread that merges the inputs, and writes them |
 //! | `running`, `handle`, `builder` | a running journal, and its start |
 //! | `stream/` | the journal in a stream of NATS JetStream: mirrors and standbys |
@@ -24,7 +25,7 @@
 ))]
 #![cfg_attr(doc, doc = include_str!("../../docs/journal.md"))]
 
-mod async_reader;
+mod backlogs;
 mod builder;
 mod entry;
 mod error;
@@ -42,19 +43,19 @@ mod time;
 mod timers;
 mod writer;
 
-pub use async_reader::AsyncReader;
 pub use builder::Builder;
 pub use entry::{Entry, RECORD_BYTES_MAX, Record, Schema};
 pub use error::{Error, StreamRefusal};
 pub use files::{
     Copied, Cut, Repair, Report, SegmentReport, check, copy, cut, latest_snapshot, prune,
+    seq_before, seq_before_last, snapshot_at,
 };
 #[doc(hidden)] // for tests
-pub use files::{Disk, DiskFile, Folder};
+pub use files::{Disk, DiskFile, Folder, Writes};
 pub use handle::Journal;
 pub use raw::Raw;
-pub use reader::Reader;
-pub use stats::{Role, Stats};
+pub use reader::{AsyncReader, Reader};
+pub use stats::{ReaderStats, Role, Stats};
 #[cfg(feature = "jetstream")]
 #[doc(hidden)] // for tests
 pub use stream::server_calls;
@@ -63,6 +64,7 @@ pub use stream::server_calls;
 pub use stream::{Mirror, ServerStatus, Stream, StreamStatus};
 pub use timers::Timers;
 
+pub use crate::codec::compact::json::{Shape, ShapeError};
 pub use crate::codec::depth::DEPTH_MAX;
 pub use crate::codec::message::Message;
 pub use crate::codec::named::{Codec, Json, Postcard};

@@ -64,6 +64,7 @@ impl Running {
 
     pub(super) fn request_close(&self) {
         let Some(mut closer) = self.closer.lock().take() else { return };
+        self.shared.backlogs.lift_for_close();
         let writer = self.writer.clone();
         Address::close_channels_then(&self.inputs, move || {
             // The send fails only if the writer has ended.

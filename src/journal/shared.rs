@@ -16,6 +16,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use smallvec::SmallVec;
 
+use super::backlogs::{Added, Backlogs};
 use super::error::{Error, Result};
 use super::files::Head;
 use super::stats::Stats;
@@ -45,6 +46,7 @@ pub(super) struct Shared {
     /// None in a mirror, which leaves the ticks to the writer.
     ticks: Option<Mutex<Sender<Request>>>,
     pub(super) time: Mutex<TimeSource>,
+    pub(super) backlogs: Arc<Backlogs>,
 }
 
 struct State {
@@ -70,6 +72,10 @@ impl Shared {
         time: TimeSource,
         ticks: Option<Sender<Request>>,
     ) -> Self {
+        let backlogs = Arc::<Backlogs>::default();
+        if let Some(head) = head {
+            backlogs.publish(head, Added::default());
+        }
         let has_head = head.is_some();
         let head = head.unwrap_or_default();
         let stats = Stats { last: head.last, ..Stats::default() };
@@ -83,7 +89,12 @@ impl Shared {
             ahead: None,
             plain_blocks: 0,
         };
-        Self { state: Mutex::new(state), ticks: ticks.map(Mutex::new), time: Mutex::new(time) }
+        Self {
+            state: Mutex::new(state),
+            ticks: ticks.map(Mutex::new),
+            time: Mutex::new(time),
+            backlogs,
+        }
     }
 
     pub(super) fn head(&self) -> Head {
@@ -110,7 +121,9 @@ impl Shared {
     }
 
     pub(super) fn stats(&self) -> Stats {
-        self.state.lock().stats.clone()
+        let (now, clock_lead) = self.time.lock().read();
+        let state = self.state.lock();
+        Stats { clock_lead, readers: self.backlogs.stats(now), ..state.stats }
     }
 
     /// Wakes the first waiter of a block that is about to be published.
@@ -128,8 +141,9 @@ impl Shared {
     }
 
     /// Publishes a synced block, and wakes the waiters that it covers.
-    pub(super) fn publish(&self, head: Head, stats: &Stats) {
+    pub(super) fn publish(&self, head: Head, stats: &Stats, added: Added) {
         let mut state = self.state.lock();
+        self.backlogs.publish(head, added);
         state.head = head;
         state.has_head = true;
         state.stats.clone_from(stats);
@@ -162,10 +176,15 @@ impl Shared {
         None
     }
 
+    /// Whether a reader can hold a writer back.
+    pub(super) fn has_writer(&self) -> bool {
+        self.ticks.is_some()
+    }
+
     pub(super) fn request_tick(&self) {
-        if let Some(ticks) = &self.ticks {
-            // A full lane has ticks already, whose time is still to be read.
-            ticks.lock().try_send(Request::Tick).ok();
+        // A full lane has ticks already, whose time is still to be read.
+        if self.ticks.as_ref().is_some_and(|ticks| ticks.lock().try_send(Request::Tick).is_ok()) {
+            self.backlogs.lift_for_tick();
         }
     }
 

@@ -1,10 +1,13 @@
 //! The threads of a journal. Each call of the disk blocks, so a task leaves it to one of them.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::thread::{self, Thread};
 
 use super::error::{Error, Result};
 use super::files::Folder;
 use crate::Engine;
+use crate::base::log;
+use crate::codec::error::panic_message;
 use crate::sync::without_signals;
 
 pub(super) fn spawn(
@@ -12,6 +15,16 @@ pub(super) fn spawn(
     folder: &Folder,
     run: impl FnOnce() + Send + 'static,
 ) -> Result<Thread> {
+    let thread_start = folder.thread_start.clone();
+    let run = move || {
+        // Other threads wait for this one's work.
+        if let Some(start) = thread_start
+            && let Err(panic) = catch_unwind(AssertUnwindSafe(&*start))
+        {
+            log!(WARN, cause = panic_message(&*panic); "`on_thread_start` has panicked");
+        }
+        run();
+    };
     match without_signals(|| thread::Builder::new().name(name.into()).spawn(run)) {
         Ok(handle) => Ok(handle.thread().clone()),
         Err(error) => Err(Error::of_call("start the thread of", folder.path().into(), error)),

@@ -8,6 +8,8 @@
 //! thread for good. The records in front of a message that it refuses are still written. Only a topic's message is
 //! refused alone, since another program has sent it. The inputs count a message as handled when it is declared.
 //!
+//! A reader with a limit on its backlog can hold the thread back. It then takes nothing, and the lanes fill.
+//!
 //! A close is a message in the order. The members among the inputs stay in their groups until the thread has stopped
 //! reading. If they left one after the other, the journal could lack a broadcast in front of a recorded one.
 
@@ -16,11 +18,12 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use super::backlogs::Added;
 use super::entry::{RECORD_BYTES_MAX, Record};
 use super::error::{Error, Result};
 use super::files::{Appender, BlockBuffer};
 use super::shared::{Request, Shared};
-use super::stats::Stats;
+use super::stats::{SlowSyncs, Stats, Synced};
 use crate::base::log;
 use crate::codec::error::panic_message;
 use crate::codec::named::Codec;
@@ -63,6 +66,11 @@ pub(super) struct Writer<T> {
     messages_in_block: u64,
     /// The counts include the block that is being filled.
     stats: Stats,
+    /// The count of the records in front of that block.
+    published: u64,
+    /// How many requests for a tick were taken.
+    ticks: u64,
+    slow_syncs: SlowSyncs,
     /// How many of the messages that were taken are not on the disk.
     unstored: u64,
     /// The last number on the disk, unless the inputs were told of it.
@@ -87,7 +95,10 @@ impl<T: Send + 'static> Writer<T> {
         Self {
             block: BlockBuffer::after(appender.head().last),
             encoded: Vec::new(),
-            stats: shared.stats(),
+            stats: Stats { last: appender.head().last, ..Stats::default() },
+            published: 0,
+            ticks: 0,
+            slow_syncs: SlowSyncs::default(),
             appender: Some(appender),
             codec,
             shared,
@@ -125,6 +136,8 @@ impl<T: Send + 'static> Writer<T> {
             upstream.release();
         }
 
+        // The process may end as soon as it learns of the end.
+        drop(std::mem::take(&mut self.slow_syncs));
         let end = self.end.take().unwrap_or(Ok(()));
         if let Err(error) = &end {
             log!(ERROR, cause = error; "the journal has ended");
@@ -149,12 +162,13 @@ impl<T: Send + 'static> Writer<T> {
         let mut began = None;
         while self.end.is_none() {
             self.declare(inputs);
+            let max @ 1.. = self.allowance().min(BATCH_MAX as u64) as usize else { return };
             let waits = !self.block.has_records() && self.settings.poll.is_none();
             let take = |seq, input| self.take(seq, &input);
             let taken = if waits {
-                inputs.recv_batch(BATCH_MAX, take).map_err(TryRecvError::from)
+                inputs.recv_batch(max, take).map_err(TryRecvError::from)
             } else {
-                inputs.try_recv_batch(BATCH_MAX, take)
+                inputs.try_recv_batch(max, take)
             };
             // The batch has looked for a second message, and the sender of this one may be waiting for the disk.
             let is_single = waits && taken == Ok(1);
@@ -185,6 +199,16 @@ impl<T: Send + 'static> Writer<T> {
         }
     }
 
+    /// Returns how many records the readers allow. While the block is empty, waits until they allow one.
+    fn allowance(&self) -> u64 {
+        let (backlogs, records) = (&self.shared.backlogs, self.stats.records);
+        if self.block.has_records() {
+            backlogs.allowance(records, self.ticks)
+        } else {
+            backlogs.wait_for_allowance(records, self.ticks)
+        }
+    }
+
     #[inline]
     fn take(&mut self, seq: Seq, input: &Input<T>) {
         self.unstored += u64::from(matches!(input, Input::Message(..)));
@@ -192,7 +216,10 @@ impl<T: Send + 'static> Writer<T> {
             _ if self.end.is_some() => {}
             Input::Message(message, None) => self.add(seq, Record::Message(message)),
             Input::Message(message, Some(input)) => self.add_published(seq, message, *input),
-            Input::Request(Request::Tick) => self.add(seq, Record::Tick),
+            Input::Request(Request::Tick) => {
+                self.ticks += 1;
+                self.add(seq, Record::Tick);
+            }
             Input::Request(Request::Close) => self.is_close_requested = true,
             Input::Ended => {
                 self.open_inputs -= 1;
@@ -281,12 +308,17 @@ impl<T: Send + 'static> Writer<T> {
             return;
         }
 
-        let stats = &mut self.stats;
-        stats.count_sync(last, self.block.len(), now() - began);
+        let (ended, stats) = (now(), &mut self.stats);
+        let synced =
+            Synced { after: stats.last, last, bytes: self.block.len(), took: ended - began };
+        stats.count_sync(synced);
         self.block.clear();
         self.unstored -= std::mem::take(&mut self.messages_in_block);
-        self.undeclared = Some(stats.last);
-        self.shared.publish(appender.head(), stats);
+        self.undeclared = Some(last);
+
+        let records = stats.records - std::mem::replace(&mut self.published, stats.records);
+        self.shared.publish(appender.head(), stats, Added { records, since: time.into() });
+        self.slow_syncs.note(synced, ended);
     }
 
     /// Ends the writer with an error, unless it has one.

@@ -4,12 +4,14 @@
 //! `write` compares each call of a message's `Serialize` with that shape. `read` limits depth and lengths.
 //!
 //! A journal stores the `layout` of its type, which `describe` makes from a trace. `conflict` compares it with the
-//! layout of a later reader. `tests` has pairs of such types.
+//! layout of a later reader, and `tests` has pairs of such types. `json` decodes messages by a layout.
 
 #[cfg(all(feature = "journal", unix))]
 mod conflict;
 #[cfg(all(feature = "journal", unix))]
 mod describe;
+#[cfg(all(feature = "journal", unix))]
+pub(crate) mod json;
 #[cfg(all(feature = "journal", unix))]
 mod layout;
 mod read;

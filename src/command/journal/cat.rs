@@ -1,25 +1,26 @@
 //! `mainspring journal cat`: prints the records of any journal.
 
-use std::io::{self, BufWriter, Write};
+use std::collections::HashSet;
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use clap::value_parser;
 use mainspring::Seq;
-use mainspring::journal::{self, Codec, Entry, Json, Raw, Reader, Record, Schema};
+use mainspring::journal::{self, Codec, Entry, Json, Postcard, Raw, Reader, Record, Schema};
 use serde_json::value::RawValue;
 
 use super::{Error, LINES};
 use crate::command::json::{write_base64, write_number, write_text};
 use crate::command::pipe::wait_while_read;
 use crate::command::terminal::{Escapes, say};
-use crate::command::values::number;
+use crate::command::values::{number, point_in_time};
 
 /// Print the messages of a journal, one a line. A writer may run meanwhile.
 ///
-/// The lines of `append` are printed as they were stored, and so is JSON. Other messages are printed with escapes such
-/// as \x00. Without --follow, it prints all that is on the disk when it starts. It also reads an archive: a folder with
-/// only some segments.
+/// The lines of `append` are printed as they were stored, and so is JSON. With --decode, messages in postcard become
+/// JSON, too. Other messages are printed with escapes such as \x00. Without --follow, it prints all that is on the disk
+/// when it starts. It also reads an archive: a folder with only some segments.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
@@ -31,43 +32,89 @@ pub(super) struct Args {
     #[arg(short, long, value_name = "N", value_parser = number(0_u64..))]
     after: Option<u64>,
 
-    /// Go on with new records, also across restarts of the writer
+    /// Print only records of this time or later
+    #[arg(long, value_name = "WHEN", value_parser = when)]
+    since: Option<SystemTime>,
+
+    /// Print only records of this time or earlier
+    #[arg(long, value_name = "WHEN", value_parser = when)]
+    until: Option<SystemTime>,
+
+    /// Begin with the last N of the messages that the other options choose
+    #[arg(short = 'n', long, value_name = "N", value_parser = number(0_u64..))]
+    last: Option<u64>,
+
+    /// Go on with new records, also across restarts of the writer; with --until, up to the first later one
     #[arg(short, long)]
     follow: bool,
 
     /// Print each record as a JSON object with its number and its time, also ticks and gaps
     #[arg(long)]
     json: bool,
+
+    /// Print messages in postcard as JSON, by the names and types that the journal has stored
+    #[arg(short, long)]
+    decode: bool,
+}
+
+fn when(text: &str) -> Result<SystemTime, &'static str> {
+    point_in_time(text, SystemTime::now())
 }
 
 const AFTER_HELP: &str = "\
 Examples:
   mainspring journal cat events
   mainspring journal cat events --after 1000 --follow
-  mainspring journal cat book --json | jq 'select(.value.Order)'
+  mainspring journal cat book --decode --last 10
+  mainspring journal cat book --decode --since '2026-12-31 10:30' --until '2026-12-31 10:31'
+  mainspring journal cat book --decode --since 15m --json | jq 'select(.value.Order)'
+
+WHEN is a time in RFC 3339, with a space or a T, or a duration before now, such as 15m, 2h or 7d.
+A time without a zone is in UTC, as the printed times are; write your own as in 10:30+01:00. A date
+alone means the beginning of that day.
 
 With --json, an object has `seq`, `time`, and one of `value` (JSON), `text`, `base64`, `tick` and
-`gap`.
+`gap`. A message that --decode cannot decode is printed as without it, with one note for each cause.
 
 Exit status: 0 if all records were printed, 1 after damage or another error, 2 for wrong usage,
 and 141 if the reader of the output has gone.";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {
-    let reader = open(args)?;
+    let up_to = find_end(args)?;
+    let reader = open(args, up_to)?;
     let mut reader = if args.follow { reader } else { reader.until_now()? };
     let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
-    let printed = print_all(&mut reader, args, &mut out);
+    let printed = print_all(&mut reader, args, up_to, &mut out);
     // The records in front of an error are printed, too.
     let flushed = out.flush().map_err(Error::Output);
     printed.and(flushed)
 }
 
-fn open(args: &Args) -> Result<Reader<Vec<u8>>, Error> {
+/// Returns the number from which --last counts back. A writer may add further records before the reader is open.
+fn find_end(args: &Args) -> Result<Seq, Error> {
+    Ok(match (args.until, args.last) {
+        (Some(until), _) => journal::seq_before(&args.folder, until + Duration::from_nanos(1))?,
+        (None, Some(_)) => journal::seq_before_last(&args.folder, 0, Seq::MAX)?,
+        (None, None) => Seq::MAX,
+    })
+}
+
+/// Opens a reader at the latest place that an option names. Only --after demands records that are pruned.
+fn open(args: &Args, up_to: Seq) -> Result<Reader<Vec<u8>>, Error> {
     let mut after = Seq::new(args.after.unwrap_or(0));
+    match args.since.map(|since| journal::seq_before(&args.folder, since)) {
+        None | Some(Err(journal::Error::Pruned { .. })) => {}
+        Some(found) => after = after.max(found?),
+    }
+    if let Some(count) = args.last {
+        after = after.max(journal::seq_before_last(&args.folder, count, up_to)?);
+    }
+
+    let wanted = after;
     loop {
         match Reader::open_raw(&args.folder, after) {
             Err(journal::Error::Pruned { first }) if args.after.is_none() => after = first,
-            Ok(reader) if args.after.is_none() && after > Seq::ZERO => {
+            Ok(reader) if after > wanted => {
                 say(format_args!("note: the records up to number {after} are pruned"));
                 return Ok(reader);
             }
@@ -76,16 +123,33 @@ fn open(args: &Args) -> Result<Reader<Vec<u8>>, Error> {
     }
 }
 
-fn print_all(reader: &mut Reader<Vec<u8>>, args: &Args, out: &mut impl Write) -> Result<(), Error> {
+fn print_all(
+    reader: &mut Reader<Vec<u8>>,
+    args: &Args,
+    up_to: Seq,
+    out: &mut impl Write,
+) -> Result<(), Error> {
     let mut line = Vec::new();
     let escapes = Escapes::of_stdout(args.json);
-    while let Some(entry) = next(reader, args.follow, out)? {
+    let mut decoder = Decoder::new(args.decode);
+    let up_to = if args.follow { Seq::MAX } else { up_to };
+    while reader.position() < up_to
+        && let Some(mut entry) = next(reader, args.follow, out)?
+        && args.until.is_none_or(|until| entry.time <= until)
+    {
+        // A follower can wait for a time that has not come yet.
+        if args.since.is_some_and(|since| entry.time < since) {
+            continue;
+        }
         line.clear();
-        let (form, mut escapes) = (Form::of(reader.schema()), escapes);
+        let (mut form, mut escapes) = (Form::of(reader.schema()), escapes);
+        if form == Form::Postcard && decoder.decode(&mut entry, reader, out)? {
+            form = Form::Decoded;
+        }
         match &entry.record {
             _ if args.json => write_object(&entry, form, &mut line),
             Record::Message(bytes) => {
-                if form == Form::Json && escapes == Escapes::Text {
+                if matches!(form, Form::Json | Form::Decoded) && escapes == Escapes::Text {
                     escapes = Escapes::Json;
                 }
                 write_plain(bytes, form, &mut line);
@@ -102,6 +166,65 @@ fn print_all(reader: &mut Reader<Vec<u8>>, args: &Args, out: &mut impl Write) ->
         out.write_all(&escapes.apply(&line)).map_err(Error::Output)?;
     }
     Ok(())
+}
+
+/// Turns messages in postcard into JSON, or says why it does not.
+enum Decoder {
+    /// It has the causes that a note has named.
+    On(HashSet<String>),
+    Off {
+        owes_note: bool,
+    },
+}
+
+impl Decoder {
+    fn new(is_on: bool) -> Self {
+        if is_on {
+            Self::On(HashSet::new())
+        } else {
+            Self::Off { owes_note: io::stdout().is_terminal() }
+        }
+    }
+
+    /// Replaces the message of an entry by its JSON, and returns whether it has.
+    fn decode(
+        &mut self,
+        entry: &mut Entry<Vec<u8>>,
+        reader: &mut Reader<Vec<u8>>,
+        out: &mut impl Write,
+    ) -> Result<bool, Error> {
+        let Record::Message(bytes) = &mut entry.record else { return Ok(false) };
+        let noted = match self {
+            Self::On(noted) => noted,
+            Self::Off { owes_note } => {
+                if std::mem::take(owes_note) {
+                    say(format_args!(
+                        "note: these messages are in postcard; --decode prints them as JSON"
+                    ));
+                }
+                return Ok(false);
+            }
+        };
+
+        let cause = match reader.shape().map(|shape| shape.map(|it| it.to_json(bytes))) {
+            Ok(Some(Ok(json))) => {
+                *bytes = json.into_bytes();
+                return Ok(true);
+            }
+            Ok(Some(Err(error))) => error.to_string(),
+            Ok(None) => "the journal has no shape for its schema".into(),
+            Err(error) => error.to_string(),
+        };
+        if !noted.contains(&cause) {
+            out.flush().map_err(Error::Output)?;
+            say(format_args!(
+                "note: message {} and all like it are not decoded: {cause}",
+                entry.seq
+            ));
+            noted.insert(cause);
+        }
+        Ok(false)
+    }
 }
 
 /// Returns the next entry. Before it waits for one, it flushes the output.
@@ -129,6 +252,9 @@ enum Form {
     Json,
     /// Bytes that may be text.
     Raw,
+    Postcard,
+    /// The JSON that a message in postcard has become.
+    Decoded,
     Binary,
 }
 
@@ -138,9 +264,17 @@ impl Form {
             if schema.name == LINES { Self::Line } else { Self::Raw }
         } else if schema.codec == Codec::<()>::name(&Json) {
             Self::Json
+        } else if schema.codec == Codec::<()>::name(&Postcard) {
+            Self::Postcard
         } else {
             Self::Binary
         }
+    }
+
+    /// A codec of the user's can have the name `json`, too.
+    fn is_json(self, bytes: &[u8]) -> bool {
+        self == Self::Decoded
+            || self == Self::Json && serde_json::from_slice::<&RawValue>(bytes).is_ok()
     }
 }
 
@@ -148,14 +282,9 @@ impl Form {
 fn write_plain(bytes: &[u8], form: Form, line: &mut Vec<u8>) {
     match form {
         Form::Line if !bytes.contains(&b'\n') => line.extend_from_slice(bytes),
-        Form::Json if is_json(bytes) => write_json(bytes, line),
+        _ if form.is_json(bytes) => write_json(bytes, line),
         _ => line.extend(bytes.escape_ascii()),
     }
-}
-
-/// A codec of the user's can have the name `json`, too.
-fn is_json(bytes: &[u8]) -> bool {
-    serde_json::from_slice::<&RawValue>(bytes).is_ok()
 }
 
 /// A line end in JSON is white space.
@@ -168,11 +297,11 @@ fn write_object(entry: &Entry<Vec<u8>>, form: Form, line: &mut Vec<u8>) {
     write_number(entry.seq.get(), &mut |piece| line.extend_from_slice(piece));
     write_time(entry.time, line);
     match &entry.record {
-        Record::Message(bytes) if form == Form::Json && is_json(bytes) => {
+        Record::Message(bytes) if form.is_json(bytes) => {
             line.extend_from_slice(b"\"value\":");
             write_json(bytes, line);
         }
-        Record::Message(bytes) if form == Form::Binary => {
+        Record::Message(bytes) if matches!(form, Form::Postcard | Form::Binary) => {
             line.extend_from_slice(b"\"base64\":\"");
             write_base64(bytes, &mut |piece| line.extend_from_slice(piece));
             line.push(b'"');

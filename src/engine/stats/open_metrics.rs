@@ -177,6 +177,8 @@ enum Kind {
     Gauge,
     /// A gauge, whose name ends with its unit.
     Seconds,
+    /// Of seconds.
+    Histogram,
 }
 
 pub(crate) const fn counter(name: &'static str, help: &'static str) -> Family {
@@ -189,6 +191,11 @@ pub(crate) const fn gauge(name: &'static str, help: &'static str) -> Family {
 
 pub(crate) const fn seconds(name: &'static str, help: &'static str) -> Family {
     Family { name, kind: Kind::Seconds, help }
+}
+
+#[allow(dead_code, reason = "only a journal has a histogram")]
+pub(crate) const fn histogram(name: &'static str, help: &'static str) -> Family {
+    Family { name, kind: Kind::Histogram, help }
 }
 
 impl Family {
@@ -205,9 +212,10 @@ impl Family {
         let (kind_name, suffix) = match kind {
             Kind::Counter => ("counter", "_total"),
             Kind::Gauge | Kind::Seconds => ("gauge", ""),
+            Kind::Histogram => ("histogram", ""),
         };
         writeln!(out, "# TYPE mainspring_{name} {kind_name}")?;
-        if *kind == Kind::Seconds {
+        if matches!(kind, Kind::Seconds | Kind::Histogram) {
             writeln!(out, "# UNIT mainspring_{name} seconds")?;
         }
         // The help texts need no escaping.
@@ -221,7 +229,7 @@ impl Family {
 
 /// The labels that distinguish the samples of a family.
 #[derive(Clone, Copy, Default)]
-struct Labels<'a> {
+pub(crate) struct Labels<'a> {
     id: Option<u64>,
     name: Option<&'a str>,
     reason: Option<&'static str>,
@@ -229,7 +237,7 @@ struct Labels<'a> {
 }
 
 impl<'a> Labels<'a> {
-    fn of(id: u64, name: &'a Option<Box<str>>) -> Self {
+    pub(crate) fn of(id: u64, name: &'a Option<Box<str>>) -> Self {
         Self { id: Some(id), name: name.as_deref(), reason: None, receiver: None }
     }
 }

@@ -206,6 +206,8 @@ pub enum Error {
         /// The cause.
         reason: StreamRefusal,
     },
+    /// The reader cannot hold the writer back, since it is not from [`Journal::read_after`](super::Journal::read_after).
+    NoWriter,
 }
 
 /// Returns damage as the inner error, and each other error as the outer one.
@@ -347,6 +349,10 @@ impl fmt::Display for Error {
                 f,
                 "{folder:?} is a copy of a stream, and changes only through that: let the stream's \
                  writer append or prune, and replace a damaged copy with a new mirror"
+            ),
+            Self::NoWriter => f.write_str(
+                "only a reader from `Journal::read_after` can limit its backlog: the writer of any \
+                 other reader may be in another process",
             ),
             Self::Stream { stream, reason } if stream.is_empty() => {
                 write!(f, "cannot use the stream: {reason}")

@@ -124,6 +124,10 @@ impl Cursor {
         &self.folder
     }
 
+    pub(in crate::journal) fn folder_mut(&mut self) -> &mut Folder {
+        &mut self.folder
+    }
+
     pub(super) fn id(&self) -> Id {
         self.segment.header.id
     }
@@ -139,6 +143,17 @@ impl Cursor {
 
     pub(in crate::journal) fn schema(&self) -> &Schema {
         &self.segment.header.schema
+    }
+
+    /// Returns the time of the current block.
+    pub(in crate::journal) fn time(&self) -> SystemTime {
+        self.time
+    }
+
+    /// Returns the head that the journal would have if it ended with the last record that was returned.
+    pub(super) fn place(&self) -> Head {
+        let offset = self.segment.position.offset - self.records.len() as u64;
+        Head { segment: self.segment.header.after, offset, last: self.returned }
     }
 
     /// Whether the current block has a record to return.
@@ -183,6 +198,19 @@ impl Cursor {
     pub(in crate::journal) fn pass(&mut self, found: &Found) {
         (self.returned, self.passed) = (found.entry.seq, found.entry.seq);
         self.records.start = found.rest;
+    }
+
+    /// Returns the next entry up to a head, and moves behind it.
+    pub(super) fn skim(&mut self, head: &Head) -> Result<Option<Entry<Range<usize>>>> {
+        if self.returned >= head.last {
+            return Ok(None);
+        }
+        if !self.has_block() {
+            self.read_block(head)?;
+        }
+        let found = self.find()?;
+        self.pass(&found);
+        Ok(Some(found.entry))
     }
 
     #[cold]
@@ -231,7 +259,10 @@ impl Cursor {
     /// Returns false if the segment has no further good block. Damage in front of the reader's start does not count.
     fn read_in_segment(&mut self, head: &Head) -> Result<bool> {
         let segment = &mut self.segment;
-        let limit = if segment.header.after == head.segment { head.offset } else { u64::MAX };
+        let limit = head.limit_in(segment.header.after);
+        if segment.is_at_start() && segment.position.last < self.returned {
+            segment.leap(limit, |block| block.last <= self.returned)?;
+        }
         let (position, known, reads) = (segment.position, segment.last_block, segment.reads());
         let mut records = segment.next_block(limit, self.returned)?;
         while records.is_none() && segment.skip_damage(self.returned)? {

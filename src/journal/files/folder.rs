@@ -10,7 +10,7 @@ use std::{fmt, path};
 
 use parking_lot::Mutex;
 
-use super::disk::{Disk, DiskFile, SystemDisk, ignore_read_only};
+use super::disk::{Disk, DiskFile, SystemDisk, Writes, ignore_read_only};
 use super::format::{Head, Id};
 use crate::Seq;
 use crate::journal::error::{Error, Result};
@@ -86,6 +86,9 @@ impl Listing {
 /// The writer's lock, which is held until this is dropped.
 pub(in crate::journal) type Lock = Box<dyn Send + Sync>;
 
+/// What a program runs at the start of each thread of a journal.
+pub(in crate::journal) type ThreadStart = Arc<dyn Fn() + Send + Sync>;
+
 /// A journal's folder on some disk.
 #[derive(Clone)]
 pub struct Folder {
@@ -93,12 +96,19 @@ pub struct Folder {
     disk: Arc<dyn Disk>,
     /// The error of a failed sync of the names. That sync is never tried again: it might succeed without the names.
     failed_sync: Arc<Mutex<Option<Error>>>,
+    /// Each thread is started for a folder.
+    pub(in crate::journal) thread_start: Option<ThreadStart>,
 }
 
 impl Folder {
     /// Names a folder of a simulated disk. `path` appears in errors.
     pub fn new(path: impl AsRef<Path>, disk: impl Disk + 'static) -> Self {
-        Self { path: path.as_ref().into(), disk: Arc::new(disk), failed_sync: Arc::default() }
+        Self {
+            path: path.as_ref().into(),
+            disk: Arc::new(disk),
+            failed_sync: Arc::default(),
+            thread_start: None,
+        }
     }
 
     /// Names a folder of the file system. It stays the same if the process changes its directory.
@@ -126,6 +136,10 @@ impl Folder {
 
     pub(in crate::journal) fn pause(&self, time: Duration) {
         self.disk.pause(time);
+    }
+
+    pub(super) fn watch_head(&self) -> Option<Box<dyn Writes>> {
+        self.disk.watch(HEAD)
     }
 
     pub(super) fn no_journal(&self) -> Error {

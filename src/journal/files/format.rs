@@ -75,6 +75,18 @@ impl Time {
     }
 }
 
+impl From<u64> for Time {
+    fn from(nanos: u64) -> Self {
+        Self(nanos)
+    }
+}
+
+impl From<Time> for u64 {
+    fn from(time: Time) -> Self {
+        time.0
+    }
+}
+
 impl From<SystemTime> for Time {
     fn from(time: SystemTime) -> Self {
         let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -361,6 +373,17 @@ pub(in crate::journal) struct Head {
 
 impl Head {
     pub(super) const BYTES: usize = 24 + SUM_BYTES;
+
+    /// Returns up to which offset the segment of this name may be read.
+    pub(super) fn limit_in(&self, segment: Seq) -> u64 {
+        if segment == self.segment { self.offset } else { u64::MAX }
+    }
+
+    /// Returns the bytes of this head's segment that an earlier head lacks.
+    pub(in crate::journal) fn bytes_since(&self, earlier: &Self) -> u64 {
+        let known = if earlier.segment == self.segment { earlier.offset } else { 0 };
+        self.offset.saturating_sub(known)
+    }
 
     pub(super) fn encode(&self, id: Id) -> [u8; Self::BYTES] {
         let numbers = [self.segment.get(), self.offset, self.last.get()].map(u64::to_le_bytes);

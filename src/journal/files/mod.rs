@@ -24,6 +24,7 @@
 //! | `segment` | reading the blocks of one segment |
 //! | `cursor` | reading the records of all segments, up to the head |
 //! | `watch` | the head, for readers without a writer |
+//! | `search` | finding a time or the last messages; counting records |
 //! | `upstream` | the stream that gets each change first, as the files see it |
 //! | `appender` | writing blocks and segments |
 //! | `recovery` | telling a torn tail from damage, and opening for writing |
@@ -40,6 +41,7 @@ mod framed;
 #[cfg(feature = "jetstream")]
 pub(super) mod mirrored;
 mod recovery;
+mod search;
 mod segment;
 mod shapes;
 mod snapshots;
@@ -49,13 +51,14 @@ mod watch;
 
 pub(super) use appender::Appender;
 pub(super) use cursor::Cursor;
-pub use disk::{Disk, DiskFile};
+pub use disk::{Disk, DiskFile, Writes};
 pub use folder::Folder;
-pub(super) use folder::{Lock, POLL};
-pub(super) use format::{BlockBuffer, Head, Id};
+pub(super) use folder::{Lock, POLL, ThreadStart};
+pub(super) use format::{BlockBuffer, Head, Id, Time};
 pub(super) use recovery::Recovered;
-pub(super) use shapes::MessageType;
-pub use snapshots::{latest_snapshot, prune};
+pub use search::{seq_before, seq_before_last};
+pub(super) use shapes::{MessageType, ShapeInUse};
+pub use snapshots::{latest_snapshot, prune, snapshot_at};
 pub use tools::{Copied, Cut, Repair, Report, SegmentReport, check, copy, cut};
 #[cfg(feature = "jetstream")]
 pub(super) use upstream::Change;

@@ -48,6 +48,17 @@ pub(super) struct KnownBlock {
     header: BlockHeader,
 }
 
+impl KnownBlock {
+    fn end(&self) -> Position {
+        let Self { offset, header } = self;
+        Position {
+            offset: offset + header.block_len() as u64,
+            last: header.last,
+            time: header.time,
+        }
+    }
+}
+
 /// A segment that is open for reading.
 pub(super) struct Segment {
     pub(super) header: SegmentHeader,
@@ -209,14 +220,32 @@ impl Segment {
                 }
                 body = Some(bytes);
             }
-            let end = offset + header.block_len() as u64;
-            self.before = self.position;
-            self.last_block = Some(KnownBlock { offset, header });
-            self.position = Position { offset: end, last: header.last, time: header.time };
+            let block = KnownBlock { offset, header };
+            (self.before, self.position) = (self.position, block.end());
+            self.last_block = Some(block);
             if body.is_some() {
                 return Ok(body);
             }
         }
+    }
+
+    /// Moves close to the end of the blocks that are `in_front`, by halving. It checks only the headers that it meets.
+    pub(super) fn leap(&mut self, limit: u64, in_front: impl Fn(&BlockHeader) -> bool) -> Result {
+        let mut end = limit.min(self.file().size()?);
+        while end.saturating_sub(self.position.offset) > READ_BYTES as u64 {
+            let middle = self.position.offset.midpoint(end);
+            let found = self.find_block_behind(middle);
+            // The search can have read bytes that are not synced.
+            self.window.len = 0;
+            match found?.filter(|it| in_front(&it.header) && it.end().offset <= end) {
+                Some(block) => {
+                    self.move_to(block.end());
+                    self.last_block = Some(block);
+                }
+                None => end = middle,
+            }
+        }
+        Ok(())
     }
 
     /// Reads all good blocks before `limit`.
@@ -300,10 +329,7 @@ impl Segment {
     /// Returns the end of the last block by its header alone. None if the file ends before that.
     fn glance_at_end(&self) -> Result<Option<Position>> {
         let size = self.file().size()?;
-        let end_of = |KnownBlock { offset, header }| {
-            let offset = offset + header.block_len() as u64;
-            (offset <= size).then_some(Position { offset, last: header.last, time: header.time })
-        };
+        let end_of = |block: KnownBlock| Some(block.end()).filter(|end| end.offset <= size);
 
         // Large blocks are few, so their headers lead to the end quickly.
         let mut offset = self.position.offset;

@@ -21,6 +21,19 @@ pub fn latest_snapshot(folder: impl AsRef<Path>) -> Result<Option<(Seq, Vec<u8>)
     Folder::at(folder.as_ref())?.latest_snapshot()
 }
 
+/// Returns the newest snapshot with a number up to `seq`, and that number. Returns none if there is no such snapshot.
+///
+/// To get the state as of `seq`, load it, and apply the entries from its number up to `seq`. Without a snapshot, begin at
+/// 0, which fails if the journal is pruned. [`seq_before`](super::seq_before) finds the number for a time. The call
+/// takes no lock, so another process can make it.
+///
+/// # Errors
+///
+/// [`DamagedSnapshot`](Error::DamagedSnapshot) if that snapshot is damaged. Also if a file cannot be read.
+pub fn snapshot_at(folder: impl AsRef<Path>, seq: Seq) -> Result<Option<(Seq, Vec<u8>)>> {
+    Folder::at(folder.as_ref())?.snapshot_at(seq)
+}
+
 /// Deletes what a snapshot covers, in a journal without a writer. Returns the deleted files, each with its size.
 ///
 /// The call deletes what [`Journal::prune`](super::super::Journal::prune) does, by default up to the newest snapshot,
@@ -56,8 +69,13 @@ pub fn prune(folder: impl AsRef<Path>, up_to: Option<Seq>) -> Result<Vec<(PathBu
 impl Folder {
     /// See [`latest_snapshot`].
     pub fn latest_snapshot(&self) -> Result<Option<(Seq, Vec<u8>)>> {
+        self.snapshot_at(Seq::MAX)
+    }
+
+    /// See [`snapshot_at`].
+    pub fn snapshot_at(&self, up_to: Seq) -> Result<Option<(Seq, Vec<u8>)>> {
         let mut tried = None;
-        while let Some(&seq) = self.list()?.snapshots.last() {
+        while let Some(seq) = self.list()?.snapshots.into_iter().rfind(|seq| *seq <= up_to) {
             let id = self.open_last_segment()?.header.id;
             if let Some(state) = Framed::Snapshot(seq).read(self, id)? {
                 return Ok(Some((seq, state)));

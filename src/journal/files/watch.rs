@@ -4,8 +4,13 @@
 //! archive has none. A reader cannot ask whether a writer runs, since it takes no lock. So before it reports the end at
 //! a head that it has never seen move, it looks behind that head. A block there is either about to be confirmed, and
 //! the head moves, or has no writer. Then the reader syncs the block itself: the next writer keeps it, too.
+//!
+//! A reader polls the head. A notification only shortens the pause, since a network mount misses remote writes.
+
+use std::time::Duration;
 
 use super::cursor::Cursor;
+use super::disk::Writes;
 use super::folder::{Folder, HeadFile, POLL};
 use super::format::{Head, Id};
 use super::segment::{Position, Segment};
@@ -33,6 +38,8 @@ impl From<Head> for End {
 /// What a reader knows of the end of its journal.
 pub(in crate::journal) struct Watch {
     file: Option<HeadFile>,
+    /// The notifications for that file, from the first pause on.
+    writes: Option<Box<dyn Writes>>,
     /// The content of that file, as of the last look.
     stated: Option<Head>,
     pub(in crate::journal) end: End,
@@ -55,7 +62,7 @@ impl Watch {
         let usable = stated.filter(|head| head.last >= cursor.returned());
         let end = usable.map_or_else(|| folder.find_end(id), |head| Ok(head.into()))?;
         cursor.begin(&end.head)?;
-        Ok(Self { file, stated, end, is_in_doubt: usable.is_some(), vain_looks: 0 })
+        Ok(Self { file, writes: None, stated, end, is_in_doubt: usable.is_some(), vain_looks: 0 })
     }
 
     /// Reads the head again. If that has nothing new, sometimes checks that the journal is still there.
@@ -74,6 +81,7 @@ impl Watch {
         let folder = cursor.folder();
         if let Some(file) = folder.open_head(cursor.id())? {
             self.file = Some(file);
+            self.writes.take_if(|_| !is_in_place);
             self.read_head(folder)?;
             self.is_in_doubt |= !is_in_place;
         } else if folder.list()?.segments.last() > Some(&self.end.head.segment) {
@@ -81,6 +89,19 @@ impl Watch {
             self.end = folder.find_end(cursor.id())?;
         }
         Ok(())
+    }
+
+    /// Pauses between two looks, for this time at most.
+    pub(in crate::journal) fn pause(&mut self, folder: &Folder, mut time: Duration) {
+        if self.writes.is_none() && self.file.is_some() {
+            self.writes = folder.watch_head();
+            // The head can have been written since the last look.
+            time = if self.writes.is_some() { time.min(POLL) } else { time };
+        }
+        if !self.writes.as_mut().is_some_and(|writes| writes.wait(time)) {
+            self.writes = None;
+            folder.pause(time);
+        }
     }
 
     fn read_head(&mut self, folder: &Folder) -> Result {

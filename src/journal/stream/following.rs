@@ -23,6 +23,7 @@ use super::settings::Stream;
 use crate::Seq;
 use crate::base::log;
 use crate::engine::now;
+use crate::journal::backlogs::Added;
 use crate::journal::error::{Error, Result, StreamRefusal};
 use crate::journal::files::Folder;
 use crate::journal::files::mirrored::{Handover, Replica, Tip, random};
@@ -265,11 +266,12 @@ impl Following {
     fn publish(&mut self) {
         let messages_behind = (self.last() + 1).saturating_sub(self.next.max(1));
         let head = self.replica.head().unwrap_or_default();
-        let stats = Stats { last: head.last, messages_behind, ..self.replica.stats };
+        let stats = Stats { last: head.last, messages_behind, ..self.replica.stats.clone() };
         self.control.lock().stats = stats.clone();
         if self.is_usable() {
             self.has_caught_up = true;
-            self.shared.publish(head, &stats);
+            let (records, since) = std::mem::take(&mut self.replica.added);
+            self.shared.publish(head, &stats, Added { records, since });
         }
     }
 

@@ -88,16 +88,16 @@ impl Mirror {
         self.shared.head().last
     }
 
-    /// Returns the mirror's role, how far it is behind, and what it has written.
+    /// Returns the mirror's role, how far it and its readers are behind, and what it has written.
     pub fn stats(&self) -> Stats {
-        let has_failed = self.shared.stats().has_failed;
+        let Stats { has_failed, readers, .. } = self.shared.stats();
         let control = self.control.lock();
         let role = match *control {
             Control { handover: Some(_), .. } => Role::Writer,
             Control { name: Some(_), is_closed: false, .. } => Role::Standby,
             _ => Role::Mirror,
         };
-        let mut stats = Stats { role, has_failed, ..control.stats };
+        let mut stats = Stats { role, has_failed, readers, ..control.stats };
         self.health.lock().add_to(&mut stats);
         stats
     }
@@ -209,7 +209,8 @@ impl Mirror {
 
 impl Folder {
     /// See [`Mirror::start`].
-    pub fn mirror(self, stream: &Stream) -> Result<Mirror> {
+    pub fn mirror(mut self, stream: &Stream) -> Result<Mirror> {
+        self.thread_start.clone_from(&stream.thread_start);
         let time = TimeSource::after(SystemTime::UNIX_EPOCH, self.clone());
         let shared = Arc::new(Shared::new(None, time, None));
         let control = Arc::<Mutex<Control>>::default();

@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::nats::Cluster;
 use super::server_calls::Servers;
 use crate::journal::error::{Error, Result, StreamRefusal};
+use crate::journal::files::ThreadStart;
 
 const LEASE_MIN: Duration = Duration::from_millis(100);
 const LEASE_MAX: Duration = Duration::from_secs(86_400);
@@ -32,6 +33,7 @@ pub struct Stream {
     simulated: Option<Arc<dyn Servers>>,
     pub(super) lease: Duration,
     pub(super) patience: Duration,
+    pub(super) thread_start: Option<ThreadStart>,
 }
 
 impl Stream {
@@ -51,6 +53,7 @@ impl Stream {
             simulated: None,
             lease: Duration::from_secs(5),
             patience: Duration::from_secs(60),
+            thread_start: None,
         })
     }
 
@@ -99,6 +102,14 @@ impl Stream {
         let file = file.as_ref();
         self.cluster.roots = Some(std::path::absolute(file).unwrap_or_else(|_| file.into()));
         self
+    }
+
+    /// Runs a closure at the start of each thread of a mirror, of its readers, and of the journal that it becomes.
+    ///
+    /// [`Builder::on_thread_start`](crate::journal::Builder::on_thread_start) lists the threads.
+    #[must_use]
+    pub fn on_thread_start(self, start: impl Fn() + Send + Sync + 'static) -> Self {
+        Self { thread_start: Some(Arc::new(start)), ..self }
     }
 
     pub(super) fn servers(&self) -> &dyn Servers {

@@ -1,9 +1,11 @@
 //! The calls of the system that a journal makes. Tests put a simulated disk in their place, which can fail each call
 //! and lose what was not synced.
 //!
-//! `system` has the real disk, and `lock` its lock.
+//! `system` has the real disk, `lock` its lock, and `notifier` its notifications of writes.
 
 mod lock;
+#[cfg(target_os = "linux")]
+mod notifier;
 mod system;
 
 use std::fs::Metadata;
@@ -62,8 +64,19 @@ pub trait Disk: Send + Sync {
         Duration::ZERO
     }
 
-    /// Pauses a caller that polls: no event tells of a writer in another process, or of a free descriptor.
+    /// Pauses a caller that polls: no event tells of a writer on another machine, or of a free descriptor.
     fn pause(&self, time: Duration);
+
+    /// Begins to notice the writes to a file. None if the system cannot do that now.
+    fn watch(&self, _name: &str) -> Option<Box<dyn Writes>> {
+        None
+    }
+}
+
+/// Notifications of the writes to one file. Any of them can be missing.
+pub trait Writes: Send + Sync {
+    /// Pauses for `limit`, or until the file was written since the last call. False, at once, if this no longer works.
+    fn wait(&mut self, limit: Duration) -> bool;
 }
 
 /// An open file.

@@ -179,6 +179,11 @@ impl Disk for SystemDisk {
     fn pause(&self, time: Duration) {
         std::thread::sleep(time);
     }
+
+    #[cfg(target_os = "linux")]
+    fn watch(&self, name: &str) -> Option<Box<dyn super::Writes>> {
+        Some(Box::new(super::notifier::Subscription::to(&self.place.path.join(name))?))
+    }
 }
 
 struct SystemFile {

@@ -16,13 +16,13 @@ use crate::engine::now;
 use crate::journal::error::{Error, Result};
 use crate::journal::files::appender::{Appender, create_segment};
 use crate::journal::files::folder::{File, Folder, Lock, segment_name, shape_name, snapshot_name};
-use crate::journal::files::format::{BlockHeader, Head, Id, Seed, SegmentHeader};
+use crate::journal::files::format::{BlockHeader, Contents, Head, Id, Seed, SegmentHeader, Time};
 use crate::journal::files::framed::Framed;
 use crate::journal::files::recovery::Recovered;
 use crate::journal::files::segment::{Position, Segment};
 use crate::journal::files::shapes::{MessageType, Shape};
 use crate::journal::files::upstream::Upstream;
-use crate::journal::stats::Stats;
+use crate::journal::stats::{SlowSyncs, Stats, Synced};
 
 /// A locked folder that follows a stream.
 pub(in crate::journal) struct Replica {
@@ -45,6 +45,9 @@ pub(in crate::journal) struct Replica {
     /// The snapshot whose pieces are arriving.
     snapshot: Option<Unfinished>,
     pub(in crate::journal) stats: Stats,
+    slow_syncs: SlowSyncs,
+    /// The count of the records that were added since the caller has taken this, and the time of the first one.
+    pub(in crate::journal) added: (u64, Time),
     lock: Lock,
 }
 
@@ -83,6 +86,8 @@ impl Replica {
             compared: None,
             snapshot: None,
             stats: Stats::default(),
+            slow_syncs: SlowSyncs::default(),
+            added: Default::default(),
             lock,
         })
     }
@@ -237,12 +242,22 @@ impl Replica {
                 self.require(behind.last > end.last && behind.time >= end.time)?;
                 self.unsynced.extend_from_slice(block);
                 self.unsynced_end = Some(behind);
+                self.count_added(block, behind);
             } else {
                 self.compare(segment, offset, block)?;
             }
             self.reach(Place { segment, last: behind.last })?;
         }
         Ok(())
+    }
+
+    fn count_added(&mut self, block: &[u8], behind: Position) {
+        let (records, since) = &mut self.added;
+        if *records == 0 {
+            *since = behind.time;
+        }
+        let contents = Contents::of(&block[BlockHeader::BYTES..], behind.last);
+        *records += contents.map_or(0, |it| it.records);
     }
 
     /// Fails unless the folder has this block, or has pruned it.
@@ -278,9 +293,13 @@ impl Replica {
         let (Some(end), Some(appender)) = (self.unsynced_end.take(), &mut self.appender) else {
             return Ok(());
         };
-        let began = now();
+        let (began, after) = (now(), appender.head().last);
         appender.write(&self.unsynced, end, 0, || {})?;
-        self.stats.count_sync(end.last, self.unsynced.len(), now() - began);
+        let ended = now();
+        let synced =
+            Synced { after, last: end.last, bytes: self.unsynced.len(), took: ended - began };
+        self.stats.count_sync(synced);
+        self.slow_syncs.note(synced, ended);
         self.unsynced.clear();
         Ok(())
     }

@@ -14,13 +14,14 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, SystemTime};
 
-use super::entry::{Entry, Record};
-use super::error::{Error, Result};
-use super::reader::Reader;
-use super::shared::Shared;
-use super::threads::spawn;
+use super::Reader;
 use crate::codec::error::panic_message;
 use crate::error::HandledError;
+use crate::journal::backlogs::Backlog;
+use crate::journal::entry::{Entry, Record};
+use crate::journal::error::{Error, Result};
+use crate::journal::shared::Shared;
+use crate::journal::threads::spawn;
 use crate::sync::{Mutex, Sleep, cooperative};
 use crate::{Follower, Forwarder, Progress, Receiver, Seq};
 
@@ -30,7 +31,7 @@ const READ_AHEAD: usize = 256;
 /// Reads the entries of a journal in a task, on any runtime. [`Reader::into_async`] makes it.
 ///
 /// An entry counts as *applied* when the task asks for the next one. Other tasks wait for that with
-/// [`progress`](Self::progress). [The manual](super#a-service-on-tasks) has the pattern.
+/// [`progress`](Self::progress). [The manual](crate::journal#a-service-on-tasks) has the pattern.
 pub struct AsyncReader<T: Send + 'static> {
     /// None after the end. Its drop ends the waits for entries that never come.
     entries: Option<Receiver<Entry<T>>>,
@@ -38,6 +39,8 @@ pub struct AsyncReader<T: Send + 'static> {
     /// How the thread has ended. It is set before the channel closes.
     end: Arc<Mutex<Result>>,
     writer: Option<Arc<Shared>>,
+    /// The task counts what is applied, and not the thread, which reads ahead.
+    backlog: Option<Backlog>,
     position: Seq,
     /// The last number on the disk when this reader was made. The highest of all if damage hides it.
     stored: Seq,
@@ -65,11 +68,13 @@ impl<T: Send + 'static> Reader<T> {
         let (mut forwarder, mut entries) = channel.expect("the capacity is valid");
         // The program has applied all up to there, by loading its snapshot.
         forwarder.advance(self.position()).ok();
+        self.begin_call();
         let reader = AsyncReader {
             progress: entries.progress(),
             entries: Some(entries),
             end: Arc::new(Mutex::new(Ok(()))),
             writer: self.writer().cloned(),
+            backlog: self.backlog.take(),
             position: self.position(),
             stored,
             awaits_tick: false,
@@ -135,11 +140,17 @@ impl<T: Send + 'static> AsyncReader<T> {
     ///
     /// Those of [`Reader::recv`], among them the failure of the journal. Each further call returns the same error.
     pub async fn recv_by(&mut self, tick_at: Option<SystemTime>) -> Result<Option<Entry<T>>> {
+        if let Some(backlog) = &self.backlog {
+            backlog.note_applied(self.position);
+        }
         if let Some(entry) = self.next_entry(tick_at).await {
+            if let Some(backlog) = &mut self.backlog {
+                backlog.note_next_time(entry.time);
+            }
             (self.position, self.awaits_tick) = (entry.seq, false);
             return Ok(Some(entry));
         }
-        self.entries = None;
+        (self.entries, self.backlog) = (None, None);
         cooperative(async { self.end.lock().clone().map(|()| None) }).await
     }
 

@@ -1,4 +1,8 @@
 //! Returns the entries of a journal: the stored ones, and then each new one when it is synced.
+//!
+//! `for_tasks` passes them on to a task.
+
+mod for_tasks;
 
 use std::fmt;
 use std::future::{pending, poll_fn};
@@ -8,22 +12,26 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant, SystemTime};
 
+use super::backlogs::Backlog;
 use super::entry::{Entry, Record, Schema};
 use super::error::{Error, Result};
-use super::files::{Cursor, Folder, Head, MessageType, POLL, Watch};
+use super::files::{Cursor, Folder, Head, MessageType, POLL, ShapeInUse, Watch};
 use super::raw::Raw;
 use super::shared::Shared;
 use crate::Seq;
+use crate::codec::compact::json::Shape;
 use crate::codec::named::Codec;
 use crate::engine::now;
 use crate::sync::block_on_timeout;
+
+pub use for_tasks::AsyncReader;
 
 /// A reader that polls, and has found nothing for so long, pauses for [`POLL_AT_REST`].
 const REST_AFTER: Duration = Duration::from_secs(1);
 const POLL_AT_REST: Duration = Duration::from_millis(50);
 
-/// Reads the entries of a journal in order, from the files. It returns only what is synced, and never delays the
-/// writer.
+/// Reads the entries of a journal in order, from the files. It returns only what is synced, and delays the writer
+/// only if it [limits its backlog](Self::limit_backlog).
 ///
 /// [`Journal::read_after`](super::Journal::read_after) makes a reader that the writer wakes. [`Reader::open`] makes one
 /// for any process. After an error, a reader stays in front of the entry that it could not return. For a task,
@@ -31,13 +39,16 @@ const POLL_AT_REST: Duration = Duration::from_millis(50);
 ///
 /// A reader reads on its caller's thread, and holds 128 KiB, or the largest block that it has met.
 pub struct Reader<T> {
-    pub(super) cursor: Cursor,
+    cursor: Cursor,
     codec: Arc<dyn Codec<T>>,
     /// The head as of the last look.
     head: Head,
     source: Source,
     /// Since when the reader has polled in vain.
     idle_since: Option<Instant>,
+    /// None without a writer or a mirror in this process, and after the end.
+    backlog: Option<Backlog>,
+    shape: ShapeInUse,
 }
 
 /// Where a reader learns of new records.
@@ -60,7 +71,8 @@ impl<T: 'static> Reader<T> {
     /// Opens a journal for reading, after a sequence number. The reader takes no lock, and changes nothing.
     ///
     /// It follows the journal also across restarts of the writer, and so never ends. While it waits, it looks at the
-    /// file `head` each millisecond, and after an idle second each 50 ms. It asks for no ticks.
+    /// file `head` each millisecond, and after an idle second each 50 ms. On Linux, a write to that file on
+    /// the same machine also wakes it at once. It asks for no ticks.
     ///
     /// After a loss of power or in a copy, `head` can be old. [`recv`](Self::recv) then waits for the next writer, and
     /// [`try_recv`](Self::try_recv) reads on to the last whole block. If a restore or a repair takes away what the
@@ -83,6 +95,23 @@ impl<T: 'static> Reader<T> {
         Folder::at(folder.as_ref())?.reader(schema, codec, after)
     }
 
+    /// [Opens](Self::open) a journal for reading, at the first record that is not earlier than `time`.
+    ///
+    /// If there is none yet, the reader begins with the next record, whatever its time is.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`seq_before`](super::seq_before) and of [`open`](Self::open).
+    pub fn open_at(
+        folder: impl AsRef<Path>,
+        schema: &str,
+        codec: impl Codec<T>,
+        time: SystemTime,
+    ) -> Result<Self> {
+        let folder = Folder::at(folder.as_ref())?;
+        folder.reader(schema, codec, folder.seq_before(time)?)
+    }
+
     /// Creates a reader. Without a writer, it reads the head from its file.
     pub(super) fn new(
         mut cursor: Cursor,
@@ -99,7 +128,62 @@ impl<T: 'static> Reader<T> {
         if cursor.returned() > head.last {
             return Err(Error::Ahead { last: head.last });
         }
-        Ok(Self { cursor, codec, head, source, idle_since: None })
+
+        let backlog = if let Source::Writer(shared) = &source {
+            let (now, _) = shared.time.lock().read();
+            Some(shared.backlogs.register(cursor.folder(), cursor.returned(), now))
+        } else {
+            None
+        };
+        let shape = ShapeInUse::default();
+        Ok(Self { cursor, codec, head, source, idle_since: None, backlog, shape })
+    }
+
+    /// Names the reader in the [statistics](super::ReaderStats) of its journal or mirror.
+    ///
+    /// A reader from [`open`](Self::open) is in no statistics.
+    #[must_use]
+    pub fn name(self, name: impl Into<Box<str>>) -> Self {
+        if let Some(backlog) = &self.backlog {
+            backlog.set_name(name.into());
+        }
+        self
+    }
+
+    /// Has the journal take no further input while this reader is more than `records` behind.
+    ///
+    /// The senders then wait as they do for a slow disk. A record counts until the reader asks for the next entry, and
+    /// so do the records of a recovery. The limit stays with [`into_async`](Self::into_async), and ends when the reader
+    /// is dropped. A reader that has returned an error keeps it. With several limits, the journal keeps to each.
+    ///
+    /// A [tick](Self::recv_by) or a [close](super::Journal::close) lifts the hold until it is recorded, with all that
+    /// was sent before it. `save`, `prune` and the lease of a stream never wait for the hold.
+    ///
+    /// A [skipping member](crate::Group::subscribe_skipping) or a skipping topic does not make its senders wait. As an
+    /// input, it loses messages during the hold, and the journal records [gaps](Record::Gap).
+    ///
+    /// # Errors
+    ///
+    /// [`NoWriter`](Error::NoWriter) for a reader from [`open`](Self::open) or from a mirror, and after
+    /// [`until_now`](Self::until_now).
+    ///
+    /// # Deadlocks
+    ///
+    /// While it applies an entry, the reader must not wait for its own journal: by a blocking send to an input, by
+    /// [`wait_for`](super::Journal::wait_for), or for a thread that does one of these. The journal may be waiting for
+    /// the reader. Use `try_send` there.
+    pub fn limit_backlog(mut self, records: u64) -> Result<Self> {
+        let has_writer = self.writer().is_some_and(|shared| shared.has_writer());
+        self.backlog.as_mut().filter(|_| has_writer).ok_or(Error::NoWriter)?.set_limit(records);
+        Ok(self)
+    }
+
+    /// Runs a closure at the start of the thread of [`into_async`](Self::into_async), in place of the
+    /// [journal's closure](super::Builder::on_thread_start).
+    #[must_use]
+    pub fn on_thread_start(mut self, start: impl Fn() + Send + Sync + 'static) -> Self {
+        self.cursor.folder_mut().thread_start = Some(Arc::new(start));
+        self
     }
 
     /// Has the reader end after the records that are on the disk now, however many a writer adds.
@@ -118,14 +202,14 @@ impl<T: 'static> Reader<T> {
     }
 
     /// Returns the last number that is on the disk now, and how the reading ends there, if it does.
-    pub(super) fn confirmed_end(&mut self) -> Result<(Seq, Option<Result>)> {
+    fn confirmed_end(&mut self) -> Result<(Seq, Option<Result>)> {
         self.confirm_head()?;
         let end = self.read_head()?;
         Ok((self.head.last, end))
     }
 
     /// Returns the writer, if it is in this process.
-    pub(super) fn writer(&self) -> Option<&Arc<Shared>> {
+    fn writer(&self) -> Option<&Arc<Shared>> {
         if let Source::Writer(shared) = &self.source { Some(shared) } else { None }
     }
 
@@ -162,7 +246,7 @@ impl<T: 'static> Reader<T> {
     /// Those of [`recv`](Self::recv).
     #[inline]
     pub fn recv_by(&mut self, tick_at: Option<SystemTime>) -> Result<Option<Entry<T>>> {
-        if self.has_records() || self.wait(tick_at, None)? { self.next() } else { Ok(None) }
+        if self.begin_call() || self.wait(tick_at, None)? { self.next() } else { Ok(None) }
     }
 
     /// Returns the next entry; waits for it, but no longer than `timeout`. Returns none when the journal has closed,
@@ -176,7 +260,7 @@ impl<T: 'static> Reader<T> {
     ///
     /// [`Timeout`](Error::Timeout), and those of [`recv`](Self::recv).
     pub fn recv_timeout(&mut self, timeout: Duration) -> Result<Option<Entry<T>>> {
-        if self.has_records() || self.wait(None, Some(timeout))? { self.next() } else { Ok(None) }
+        if self.begin_call() || self.wait(None, Some(timeout))? { self.next() } else { Ok(None) }
     }
 
     /// Returns the next entry, or none if there is none now.
@@ -192,7 +276,7 @@ impl<T: 'static> Reader<T> {
     /// Those of [`recv`](Self::recv).
     #[inline]
     pub fn try_recv(&mut self) -> Result<Option<Entry<T>>> {
-        if self.has_records() || self.look_thoroughly()? { self.next() } else { Ok(None) }
+        if self.begin_call() || self.look_thoroughly()? { self.next() } else { Ok(None) }
     }
 
     /// Returns the number of the last entry that was returned, or the number after which the reader has begun.
@@ -205,8 +289,12 @@ impl<T: 'static> Reader<T> {
         self.cursor.schema()
     }
 
+    /// Counts the last entry as applied. Returns whether the current block has a further one.
     #[inline]
-    fn has_records(&self) -> bool {
+    fn begin_call(&self) -> bool {
+        if let Some(backlog) = &self.backlog {
+            backlog.note_applied(self.cursor.returned());
+        }
         self.cursor.has_block() && self.cursor.returned() < self.head.last
     }
 
@@ -259,12 +347,18 @@ impl<T: 'static> Reader<T> {
             if !self.cursor.has_block() {
                 self.cursor.read_block(&self.head)?;
             }
+            if let Some(backlog) = &mut self.backlog {
+                backlog.note_next_time(self.cursor.time());
+            }
             return Ok(News::Records);
         }
         match end {
             // The journal was cut.
             _ if self.position() > self.head.last => Err(Error::Ahead { last: self.head.last }),
-            Some(end) => end.map(|()| News::Closed),
+            Some(end) => {
+                self.backlog = None;
+                end.map(|()| News::Closed)
+            }
             None => Ok(News::Nothing),
         }
     }
@@ -296,7 +390,7 @@ impl<T: 'static> Reader<T> {
     }
 
     /// Blocks until the next look may find something. That is at most until `limit`, or soon after `interrupt`.
-    pub(super) fn rest(&mut self, limit: Duration, interrupt: impl Future) {
+    fn rest(&mut self, limit: Duration, interrupt: impl Future) {
         match self.writer().filter(|_| self.position() >= self.head.last) {
             Some(shared) => {
                 let (mut passed, mut interrupt) = (shared.passed(self.position()), pin!(interrupt));
@@ -309,7 +403,10 @@ impl<T: 'static> Reader<T> {
             None => {
                 let idle_since = *self.idle_since.get_or_insert_with(now);
                 let pause = if now() - idle_since < REST_AFTER { POLL } else { POLL_AT_REST };
-                self.cursor.folder().pause(pause.min(limit));
+                match &mut self.source {
+                    Source::Files(watch) => watch.pause(self.cursor.folder(), pause.min(limit)),
+                    _ => self.cursor.folder().pause(pause.min(limit)),
+                }
             }
         }
     }
@@ -325,6 +422,36 @@ impl Reader<Vec<u8>> {
     /// Those of [`open`](Self::open), except for the schema.
     pub fn open_raw(folder: impl AsRef<Path>, after: Seq) -> Result<Self> {
         Self::new(Cursor::open(Folder::at(folder.as_ref())?, None, after)?, Arc::new(Raw), None)
+    }
+
+    /// Returns the stored shape of the last entry that was returned. It turns that message into JSON.
+    ///
+    /// Returns none for another codec than [`Postcard`](super::Postcard), and if the writer has stored no shape.
+    ///
+    /// ```
+    /// use mainspring::journal::{Journal, Postcard, Reader, Record};
+    /// # let folder = tempfile::tempdir()?;
+    /// # let engine = mainspring::Engine::new();
+    /// # let (mut sender, input) = engine.channel();
+    /// # let journal = Journal::open(&folder, "prices/1", Postcard)?.input(input, |it| it).start(&engine)?;
+    /// sender.send(("ACME".to_owned(), Some(58_533_u32)))?;
+    /// journal.close()?;
+    ///
+    /// let mut reader = Reader::open_raw(&folder, mainspring::Seq::ZERO)?;
+    /// let Record::Message(bytes) = reader.try_recv()?.unwrap().record else { panic!() };
+    /// assert_eq!(reader.shape()?.unwrap().to_json(&bytes)?, r#"["ACME",58533]"#);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Reads the shape's file when the reader has come to another shape.
+    ///
+    /// # Errors
+    ///
+    /// [`DamagedShape`](Error::DamagedShape), or an error of the disk. The entries can still be read.
+    pub fn shape(&mut self) -> Result<Option<&Shape>> {
+        self.shape.at(&self.cursor)
     }
 }
 

@@ -1,75 +1,22 @@
-//! What a journal has written, and how long the disk has taken.
+//! The statistics of a journal in the OpenMetrics text format.
 
-use std::time::Duration;
+use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use super::{ReaderStats, Stats};
+use crate::engine::open_metrics::{END, Family, Labels, Value, counter, gauge, histogram, seconds};
 
-use crate::Seq;
+type ReaderMetric = (Family, fn(&ReaderStats) -> Value);
 
-/// What a process does with its journal.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum Role {
-    /// It records.
-    #[default]
-    Writer,
-    /// It follows a stream, and takes over when the writer ends.
-    Standby,
-    /// It only follows a stream.
-    Mirror,
-}
+const READER_METRICS: [ReaderMetric; 3] = [
+    (gauge("journal_reader_applied", "The last applied number."), |it| it.applied.get().into()),
+    (gauge("journal_reader_records_behind", "Records that are not applied."), |it| {
+        it.records_behind.into()
+    }),
+    (seconds("journal_reader_behind_seconds", "Age of the oldest of them."), |it| {
+        it.time_behind.into()
+    }),
+];
 
-/// A report on a running journal, from [`Journal::stats`](super::Journal::stats). The counts begin at its start.
-///
-/// A mirror has the same report. It counts bytes and syncs, but no records.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Stats {
-    /// The number of the last record on the disk.
-    pub last: Seq,
-    /// The records that were synced: messages, ticks and gaps.
-    pub records: u64,
-    /// How many of the records are gaps.
-    pub gaps: u64,
-    /// The bytes of the records and of their blocks.
-    pub bytes: u64,
-    /// The syncs of blocks. Each sync of a writer has one block.
-    pub syncs: u64,
-    /// The time for writing and syncing all blocks.
-    pub sync_time: Duration,
-    /// The time for writing and syncing the slowest block.
-    pub sync_time_max: Duration,
-    /// Whether an error has ended the writer.
-    pub has_failed: bool,
-    /// How far the journal's time is ahead of the system's clock.
-    #[serde(default)]
-    pub clock_lead: Duration,
-    /// Whether the process writes or follows.
-    #[serde(default)]
-    pub role: Role,
-    /// How many messages of the stream a mirror has not applied yet, as of the servers' last answer.
-    #[serde(default)]
-    pub messages_behind: u64,
-    /// The time since this process has last stored or received a message of the stream. Zero without a stream.
-    #[serde(default)]
-    pub silence: Duration,
-    /// The requests to the stream's servers that have failed.
-    #[serde(default)]
-    pub retries: u64,
-}
-
-impl Stats {
-    /// Counts a sync of so many bytes, whose last record has this number.
-    pub(super) fn count_sync(&mut self, last: Seq, bytes: usize, took: Duration) {
-        self.last = last;
-        self.bytes += bytes as u64;
-        self.syncs += 1;
-        self.sync_time += took;
-        self.sync_time_max = self.sync_time_max.max(took);
-    }
-}
-
-#[cfg(feature = "openmetrics")]
 #[cfg_attr(docsrs, doc(cfg(feature = "openmetrics")))]
 impl Stats {
     /// Returns the report in the OpenMetrics text format, as a whole exposition.
@@ -80,11 +27,16 @@ impl Stats {
     /// | `records_total`, `gaps_total`, `bytes_total` | what was synced since the start |
     /// | `syncs_total` | the syncs of blocks |
     /// | `sync_seconds_total`, `sync_max_seconds` | the time to write and sync all blocks, and the slowest |
+    /// | `sync_duration_seconds` | a histogram of that time, for each block |
+    /// | `reader_records_behind`, `reader_behind_seconds` | the backlog of each [reader](ReaderStats), and its age |
+    /// | `reader_applied` | the number up to which each reader has applied all entries |
     /// | `failed` | 1 after an error |
     /// | `clock_lead_seconds` | how far the journal's time is ahead of the system's clock |
     /// | `role` | 0 for a writer, 1 for a [standby](crate::manual::standby), 2 for a mirror |
     /// | `messages_behind` | a mirror's lag |
     /// | `silence_seconds`, `retries_total` | with a stream: the time since the last message; the failed requests |
+    ///
+    /// A reader has the label `id`, and `name` if it has a name.
     pub fn to_open_metrics(&self) -> String {
         let mut text = String::new();
         self.add_to_open_metrics(&mut text);
@@ -100,8 +52,12 @@ impl Stats {
     /// assert_eq!(text.matches("# EOF").count(), 1);
     /// ```
     pub fn add_to_open_metrics(&self, text: &mut String) {
-        use crate::engine::open_metrics::{END, Value, counter, gauge, seconds};
+        text.truncate(text.strip_suffix(END).map_or(text.len(), str::len));
+        self.write_families(text).expect("a string takes everything");
+        text.push_str(END);
+    }
 
+    fn write_families(&self, text: &mut String) -> fmt::Result {
         let samples: [(_, Value); _] = [
             (gauge("journal_last", "The last number on the disk."), self.last.get().into()),
             (counter("journal_records", "Records that were synced."), self.records.into()),
@@ -117,10 +73,26 @@ impl Stats {
             (seconds("journal_silence_seconds", "Since the last message."), self.silence.into()),
             (counter("journal_retries", "Failed requests to servers."), self.retries.into()),
         ];
-        text.truncate(text.strip_suffix(END).map_or(text.len(), str::len));
         for (family, value) in samples {
-            family.write(text, [("", value)]).expect("a string takes everything");
+            family.write(text, [("", value)])?;
         }
-        text.push_str(END);
+
+        // Each sample of a histogram has its own suffix, which stands where the labels begin.
+        let bucket = |bound: &dyn fmt::Display| format!("_bucket{{le=\"{bound}\"}}");
+        let buckets = Self::SYNC_BOUNDS.into_iter().zip(self.syncs_within);
+        let buckets = buckets.map(|(bound, count)| (bucket(&Value::from(bound)), count.into()));
+        let totals = [
+            (bucket(&"+Inf"), self.syncs.into()),
+            ("_count".into(), self.syncs.into()),
+            ("_sum".into(), self.sync_time.into()),
+        ];
+        histogram("journal_sync_duration_seconds", "Time for each block.")
+            .write(text, buckets.chain(totals))?;
+
+        for (family, value_of) in READER_METRICS {
+            let samples = self.readers.iter().map(|it| (Labels::of(it.id, &it.name), value_of(it)));
+            family.write(text, samples)?;
+        }
+        Ok(())
     }
 }

@@ -1,0 +1,201 @@
+//! Finds a place in a journal by its time or by a count of messages, and counts records.
+//!
+//! Numbers and times never fall, and each header of a segment or a block has both. So no search needs an index.
+
+use std::path::Path;
+use std::time::SystemTime;
+
+use super::cursor::Cursor;
+use super::folder::{Folder, segment_name};
+use super::format::{Head, Time};
+use super::segment::Segment;
+use crate::Seq;
+use crate::journal::entry::Record;
+use crate::journal::error::{Error, Result};
+
+/// An estimate of records reads so many of them, or so many bytes of their messages.
+const SAMPLE_RECORDS: u64 = 4096;
+const SAMPLE_BYTES: usize = 256 << 10;
+/// A search from the end begins with a stretch of at least so many numbers, and doubles it.
+const FIRST_STRETCH: u64 = 1024;
+
+/// Returns the number of the last record that is earlier than `time`, or 0. The records from that time on follow it.
+///
+/// Pass the number to [`snapshot_at`](super::snapshot_at), or to a call that makes a reader. For a time beyond the last
+/// record, it is the number of that record. The call takes no lock, so another process can make it.
+///
+/// # Blocking
+///
+/// Reads the headers of a few segments, and a small part of one segment. Looks for records behind an old head, as
+/// [`Reader::try_recv`](super::super::Reader::try_recv) does.
+///
+/// # Errors
+///
+/// [`NoJournal`](Error::NoJournal), or [`Pruned`](Error::Pruned) if a record of that time or a later one is deleted.
+/// An error of the disk. In front of damage that may hide the place, the search ends without an error, and a reader
+/// reports the damage.
+pub fn seq_before(folder: impl AsRef<Path>, time: SystemTime) -> Result<Seq> {
+    Folder::at(folder.as_ref())?.seq_before(time)
+}
+
+/// Returns the number after which the last `count` messages follow, of those with numbers up to `up_to`.
+///
+/// Ticks and gaps do not count. If the journal has fewer messages, the call returns the number at which it begins.
+/// The call takes no lock, so another process can make it.
+///
+/// # Blocking
+///
+/// Reads these messages twice, and no segment in front of them. Looks for records behind an old head, as
+/// [`Reader::try_recv`](super::super::Reader::try_recv) does.
+///
+/// # Errors
+///
+/// [`NoJournal`](Error::NoJournal), damage, or an error of the disk. [`Pruned`](Error::Pruned) if a segment is deleted
+/// during the call.
+pub fn seq_before_last(folder: impl AsRef<Path>, count: u64, up_to: Seq) -> Result<Seq> {
+    Folder::at(folder.as_ref())?.seq_before_last(count, up_to)
+}
+
+impl Folder {
+    /// See [`seq_before`].
+    pub fn seq_before(&self, time: SystemTime) -> Result<Seq> {
+        let time = Time::from(time);
+        let names = self.list()?.segments;
+        let first = *names.first().ok_or_else(|| self.no_journal())?;
+        let last = names.last().copied();
+        let Some(mut segment) = self.last_segment_before(names, time)? else {
+            return if first == Seq::ZERO { Ok(first) } else { Err(Error::Pruned { first }) };
+        };
+
+        // Only the last segment can have a block that is not synced.
+        let is_last = Some(segment.header.after) == last;
+        let head = is_last.then(|| self.find_end(segment.header.id)).transpose()?;
+        let limit = head.map_or(u64::MAX, |end| end.head.limit_in(segment.header.after));
+
+        segment.leap(limit, |block| block.time < time)?;
+        while segment.next_block(limit, Seq::ZERO)?.is_some() {
+            if segment.position.time >= time {
+                return Ok(segment.before.last);
+            }
+        }
+        Ok(segment.position.last)
+    }
+
+    /// Opens the last segment that follows a record before this time. Passes over segments without a good header.
+    fn last_segment_before(&self, mut names: Vec<Seq>, time: Time) -> Result<Option<Segment>> {
+        let (mut found, mut damage) = (None, None);
+        while !names.is_empty() {
+            let middle = names.len() / 2;
+            match Segment::open(self, names[middle], None) {
+                Ok(Some(segment)) if segment.header.time < time => {
+                    names.drain(..=middle);
+                    found = Some(segment);
+                }
+                Ok(Some(_)) => {
+                    names.truncate(middle);
+                    damage = None;
+                }
+                Ok(None) => _ = names.remove(middle),
+                Err(error) if error.is_damage() => {
+                    names.remove(middle);
+                    damage = Some(error);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        damage.filter(|_| found.is_none()).map_or(Ok(found), Err)
+    }
+
+    /// See [`seq_before_last`].
+    pub fn seq_before_last(&self, mut count: u64, up_to: Seq) -> Result<Seq> {
+        let names = self.list()?.segments;
+        if names.is_empty() {
+            return Err(self.no_journal());
+        }
+        let head = self.find_end(self.open_last_segment()?.header.id)?.head;
+
+        let (mut end, mut stretch) = (up_to.min(head.last), count.max(FIRST_STRETCH));
+        for &start in names.iter().rev() {
+            while count > 0 && end > start {
+                let after = Seq::new(end.get().saturating_sub(stretch)).max(start);
+                let (found, _) = self.pass_messages(after, end, u64::MAX, &head)?;
+                if found >= count {
+                    return Ok(self.pass_messages(after, end, found - count, &head)?.1);
+                }
+                (count, end, stretch) = (count - found, after, stretch.saturating_mul(2));
+            }
+        }
+        Ok(end)
+    }
+
+    /// Passes up to `max` messages between two numbers. Returns their count, and the number in front of the next one.
+    fn pass_messages(&self, after: Seq, up_to: Seq, max: u64, head: &Head) -> Result<(u64, Seq)> {
+        let mut cursor = Cursor::open(self.clone(), None, after)?;
+        let (mut count, mut passed) = (0, after);
+        while passed < up_to
+            && let Some(entry) = cursor.skim(head)?.filter(|it| it.seq <= up_to)
+        {
+            if matches!(entry.record, Record::Message(_)) {
+                if count == max {
+                    break;
+                }
+                count += 1;
+            }
+            passed = entry.seq;
+        }
+        Ok((count, passed))
+    }
+
+    /// Counts the records between two numbers. Also returns the time of the record behind them.
+    pub(in crate::journal) fn count_records(
+        &self,
+        after: Seq,
+        up_to: Seq,
+        head: &Head,
+    ) -> Result<(u64, Option<SystemTime>)> {
+        let mut cursor = Cursor::open(self.clone(), None, after)?;
+        let mut count = 0;
+        loop {
+            match cursor.skim(head)? {
+                Some(entry) if entry.seq <= up_to => count += 1,
+                next => return Ok((count, next.map(|it| it.time))),
+            }
+        }
+    }
+
+    /// Estimates the records from a number to a head, by the size of the first ones. Also returns the first one's time.
+    pub(in crate::journal) fn estimate_records(
+        &self,
+        after: Seq,
+        head: &Head,
+    ) -> Result<(u64, Option<SystemTime>)> {
+        let mut cursor = Cursor::open(self.clone(), None, after)?;
+        let time = cursor.skim(head)?.map(|first| first.time);
+        let start = cursor.place();
+
+        let (mut records, mut message_bytes) = (0, 0);
+        while records < SAMPLE_RECORDS && message_bytes < SAMPLE_BYTES {
+            let Some(entry) = cursor.skim(head)? else { return Ok((1 + records, time)) };
+            records += 1;
+            if let Record::Message(bytes) = entry.record {
+                message_bytes += bytes.len();
+            }
+        }
+
+        let names = self.list()?.segments;
+        let end = cursor.place();
+        let sample_bytes = self.bytes_between(&start, &end, &names)?.max(1);
+        let rest_bytes = self.bytes_between(&end, head, &names)?;
+        let rest = u128::from(rest_bytes) * u128::from(records) / u128::from(sample_bytes);
+        let seqs_left = head.last.get() - end.last.get();
+        Ok((1 + records + rest.min(seqs_left.into()) as u64, time))
+    }
+
+    fn bytes_between(&self, start: &Head, end: &Head, names: &[Seq]) -> Result<u64> {
+        let mut bytes = end.offset;
+        for &name in names.iter().filter(|name| (start.segment..end.segment).contains(name)) {
+            bytes += self.open_file(&segment_name(name))?.map_or(Ok(0), |file| file.size())?;
+        }
+        Ok(bytes.saturating_sub(start.offset))
+    }
+}
