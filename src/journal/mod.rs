@@ -17,11 +17,12 @@
 //!
 #![cfg_attr(doc, doc = links!(
     AsyncReader::progress, AsyncReader::recovered, AsyncReader::recv_by, Builder::input, Builder::last,
-    Builder::upgrade_only_at_snapshot, Error, Error::OtherSchema, Error::OtherType, Journal::close,
-    Journal::close_async, Journal::ended, Journal::failure, Journal::last, Journal::prune, Journal::prune_async,
-    Journal::reached, Journal::save, Journal::save_async, Journal::stats, Journal::wait_for, Postcard, RECORD_BYTES_MAX,
-    Raw, Reader::into_async, Reader::open, Reader::recv, Reader::recv_by, Reader::try_recv, Record::Gap, Record::Tick,
-    Stats, Timers, check, copy, cut, latest_snapshot, prune,
+    Builder::on_thread_start, Builder::upgrade_only_at_snapshot, Error, Error::OtherSchema, Error::OtherType,
+    Journal::close, Journal::close_async, Journal::ended, Journal::failure, Journal::last, Journal::prune,
+    Journal::prune_async, Journal::reached, Journal::read_after, Journal::save, Journal::save_async, Journal::stats,
+    Journal::wait_for, Postcard, RECORD_BYTES_MAX, Raw, Reader::into_async, Reader::limit_backlog, Reader::name,
+    Reader::open, Reader::open_at, Reader::recv, Reader::recv_by, Reader::try_recv, ReaderStats::applied, Record::Gap,
+    Record::Tick, Shape::to_json, Stats, Timers, check, copy, cut, latest_snapshot, prune, seq_before, snapshot_at,
 ))]
 #![cfg_attr(doc, doc = include_str!("../../docs/journal.md"))]
 

@@ -121,9 +121,97 @@ fn cat_shows_the_records_of_any_journal_and_append_refuses_it() {
         [json!({"seq": 5, "base64": "AgNhCmI="}), json!({"seq": 6, "tick": true})]
     );
 
+    let (printed, _) = run(folder.path(), "cat --decode", b"", 0);
+    assert_eq!(printed, b"[2,\"a\\nb\"]\n".repeat(2));
+
     let files = fs::read_dir(folder.path()).unwrap().count();
     assert!(run(folder.path(), "append", b"line\n", 1).1.contains("has the schema \"pairs/1\""));
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), files);
+}
+
+/// Records each number in a segment of its own, and returns the times.
+fn record_numbers(folder: &Path, numbers: std::ops::Range<u128>) -> Vec<String> {
+    let builder = Journal::open(folder, "numbers/1", Postcard).unwrap().segment_bytes(1);
+    let engine = Engine::builder().start_after(builder.last()).build().unwrap();
+    let (mut sender, input) = engine.channel();
+    let journal = builder.input(input, |it| it).start(&engine).unwrap();
+    let mut entries = journal.read_after(journal.last()).unwrap();
+    let time_of = |number| {
+        sender.send(number).unwrap();
+        humantime::format_rfc3339_nanos(entries.recv().unwrap().unwrap().time).to_string()
+    };
+    numbers.map(time_of).collect()
+}
+
+#[test]
+fn cat_decodes_without_losing_digits_and_says_once_why_it_cannot() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path();
+    record_numbers(path, u128::MAX - 3..u128::MAX);
+    let printed = String::from_utf8(run(path, "cat --json --decode -n 1", b"", 0).0).unwrap();
+    assert!(printed.ends_with(&format!("Z\",\"value\":{}}}\n", u128::MAX - 1)), "{printed}");
+
+    let (plain, said) = run(path, "cat --json", b"", 0);
+    assert_eq!(said, "");
+    let shape = path.join(format!("{:020}.shape", 0));
+    fs::write(&shape, "spoilt").unwrap();
+    for cause in ["is damaged", "has no shape"] {
+        let (printed, said) = run(path, "cat --json --decode", b"", 0);
+        assert!(printed == plain && said.lines().count() == 1 && said.contains(cause), "{said}");
+        fs::remove_file(&shape).ok();
+    }
+}
+
+#[test]
+fn on_a_terminal_cat_names_the_option_that_decodes() {
+    use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
+
+    let folder = tempfile::tempdir().unwrap();
+    record_numbers(folder.path(), 1..3);
+    let terminal = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap();
+    grantpt(&terminal).and_then(|()| unlockpt(&terminal)).unwrap();
+    let name = ptsname(&terminal, Vec::new()).unwrap();
+    let flags =
+        rustix::fs::OFlags::WRONLY | rustix::fs::OFlags::NOCTTY | rustix::fs::OFlags::CLOEXEC;
+    let screen = rustix::fs::open(name, flags, rustix::fs::Mode::empty()).unwrap();
+    let mut cat = Command::new(PROGRAM);
+    let said =
+        cat.args(["journal", "cat"]).arg(folder.path()).stdout(screen).output().unwrap().stderr;
+    assert_eq!(said, b"note: these messages are in postcard; --decode prints them as JSON\n");
+}
+
+#[test]
+fn cat_finds_records_by_their_time_and_from_the_end() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path();
+    let times = record_numbers(path, 1..7);
+    let time = |number: usize| &times[number - 1];
+    let cat = |options: &str| {
+        let (printed, said) = run(path, &format!("cat --decode {options}"), b"", 0);
+        String::from_utf8(printed).unwrap().replace('\n', "") + &said
+    };
+    for (options, expected) in [
+        (format!("--since {}", time(3)), "3456"),
+        (format!("--until {}", time(3)), "123"),
+        (format!("--since {} --until {}", time(2), time(4)), "234"),
+        (format!("--since {} --until {}", time(4), time(2)), ""),
+        (format!("--since {} --after 4", time(2)), "56"),
+        (format!("--last 2 --until {}", time(4)), "34"),
+        (format!("--last 5 --since {}", time(5)), "56"),
+        (format!("--follow --last 1 --until {}", time(5)), "5"),
+        ("--since 1h --last 9".into(), "123456"),
+        ("--last 0".into(), ""),
+        ("--since 2200-01-01".into(), ""),
+        ("--until 1d".into(), ""),
+    ] {
+        assert_eq!(cat(&options), expected, "{options}");
+    }
+    assert!(run(path, "cat --since 10:31", b"", 2).1.contains("give a time such as"));
+
+    (0..2).for_each(|after| fs::remove_file(path.join(format!("{after:020}.log"))).unwrap());
+    assert_eq!(cat("--since 1h"), "3456note: the records up to number 2 are pruned\n");
+    assert_eq!(cat(&format!("--since {}", time(3))), "3456");
+    assert!(run(path, "cat --until 1d", b"", 1).1.contains("are pruned"));
 }
 
 #[test]

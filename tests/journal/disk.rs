@@ -6,10 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime};
 
-use mainspring::journal::{Disk, DiskFile, Folder};
+use mainspring::journal::{Disk, DiskFile, Folder, Writes};
 use parking_lot::{Condvar, MappedMutexGuard, Mutex, MutexGuard};
 
 /// Small, so that a small block has several pages.
@@ -94,6 +94,8 @@ pub(crate) struct State {
     pub(crate) lacks_descriptors: bool,
     /// The longest pause so far.
     pub(crate) pause_max: Duration,
+    /// With this, the disk offers notifications, and sends none. It gets the limit of each wait for one.
+    pub(crate) notification_waits: Option<mpsc::Sender<Duration>>,
     pub(crate) monotonic: Duration,
     pub(crate) bytes_read: usize,
     /// The clock. Each reading moves it by a nanosecond.
@@ -349,6 +351,19 @@ impl Disk for Simulated {
         let mut state = self.state();
         state.pause_max = time.max(state.pause_max);
         self.0.1.notify_all();
+    }
+
+    fn watch(&self, _: &str) -> Option<Box<dyn Writes>> {
+        struct Silent(mpsc::Sender<Duration>);
+
+        impl Writes for Silent {
+            fn wait(&mut self, limit: Duration) -> bool {
+                std::thread::sleep(limit);
+                self.0.send(limit).is_ok()
+            }
+        }
+
+        Some(Box::new(Silent(self.state().notification_waits.clone()?)))
     }
 }
 

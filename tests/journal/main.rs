@@ -2,6 +2,8 @@
 
 #![cfg(all(unix, not(loom)))]
 
+mod any_shape;
+mod backlogs;
 mod copies;
 mod crashes;
 mod damage;
@@ -9,12 +11,15 @@ mod decoding;
 mod disk;
 mod handled;
 mod inputs;
+mod json;
 mod meddling;
+mod operating;
 mod processes;
 mod reading;
 mod released;
 mod repairs;
 mod restores;
+mod searches;
 mod shapes;
 mod snapshots;
 mod support;

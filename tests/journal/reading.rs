@@ -267,3 +267,20 @@ fn a_reader_until_now_does_not_chase_the_writer() {
     Running::on(&disk).store_all(3..=5);
     assert_eq!(std::iter::from_fn(|| reader.recv().unwrap()).count(), 2);
 }
+
+#[test]
+fn a_follower_waits_for_a_notification_and_still_polls_if_none_comes() {
+    let disk = Simulated::default();
+    let (waits, waited) = std::sync::mpsc::channel();
+    disk.state().notification_waits = Some(waits);
+    let mut running = Running::on(&disk);
+    let mut follower = disk.folder().reader(SCHEMA, Raw, Seq::ZERO).unwrap();
+    std::thread::scope(|scope| {
+        let received = scope.spawn(|| follower.recv_timeout(LONG));
+        // An idle follower rests, in one wait for a notification after the other.
+        assert!(waited.iter().any(|limit| limit == Duration::from_millis(50)));
+        assert_eq!(disk.state().pause_max, Duration::ZERO);
+        let seq = running.store(message(1)).unwrap();
+        assert_eq!(received.join().unwrap().unwrap().unwrap().seq, seq);
+    });
+}

@@ -5,7 +5,7 @@ use mainspring::journal::server_calls::Label;
 use mainspring::journal::{Error, Raw, Stream, StreamRefusal};
 
 use crate::decoding::message::{Kind, StreamMessage};
-use crate::machine::{Machine, finish, machines, orders, save_and_prune, serve};
+use crate::machine::{Machine, finish, machines, orders, save_and_prune, serve, writer_of};
 use crate::simulation::{Fault, PIECE, Stored, World};
 use crate::support::{
     HEADER, Running, SCHEMA, assert_fails, closed_journal, message, messages, read_after, segment,
@@ -303,4 +303,31 @@ fn a_mirror_can_begin_at_any_point_of_a_purge() {
         assert_eq!(Machine::new(&world).book(), orders(16));
         assert_eq!(Machine::with(&world, b.disk.fork(0)).book(), orders(16));
     }
+}
+
+#[test]
+fn a_mirror_shows_how_far_its_readers_are_behind_and_prepares_its_threads() {
+    let (_world, [a, b]) = machines();
+    let mut writer = a.writer().unwrap();
+    writer.store_all(1..=4);
+    let (started, names) = std::sync::mpsc::channel();
+    let note = move || started.send(std::thread::current().name().unwrap().to_owned()).unwrap();
+    let mirror = b.disk.folder().mirror(&b.stream().on_thread_start(note)).unwrap();
+    let reader_after = |seq| mirror.read_after(SCHEMA, Raw, Seq::new(seq)).unwrap();
+    let behind = || Vec::from_iter(mirror.stats().readers.iter().map(|it| it.records_behind));
+
+    let (_stuck, mut live) = (reader_after(1).name("stuck"), reader_after(4).into_async().unwrap());
+    assert_eq!(behind(), [3, 0]);
+    writer.store_all(5..=11);
+    (5..=11).for_each(|_| drop(finish(live.recv())));
+    let _late = reader_after(8);
+    assert_eq!(behind(), [10, 1, 3]);
+    assert_fails!(reader_after(0).limit_backlog(1), Error::NoWriter);
+
+    drop(writer);
+    let mut writer = writer_of(b.claim(mirror).unwrap()).unwrap();
+    writer.store_all([12]);
+    let mut names = Vec::from_iter(names.iter().take(4));
+    names.sort();
+    assert_eq!(names, ["journal", "lease", "mirror", "read"].map(|it| format!("mainspring-{it}")));
 }

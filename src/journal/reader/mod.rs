@@ -153,8 +153,8 @@ impl<T: 'static> Reader<T> {
     /// Has the journal take no further input while this reader is more than `records` behind.
     ///
     /// The senders then wait as they do for a slow disk. A record counts until the reader asks for the next entry, and
-    /// so do the records of a recovery. The limit stays with [`into_async`](Self::into_async), and ends when the reader
-    /// is dropped. A reader that has returned an error keeps it. With several limits, the journal keeps to each.
+    /// so do the records of a recovery. The limit stays with [`into_async`](Self::into_async). It ends when the reader
+    /// is dropped, or when an [`AsyncReader`] returns an error. With several limits, the journal keeps to each.
     ///
     /// A [tick](Self::recv_by) or a [close](super::Journal::close) lifts the hold until it is recorded, with all that
     /// was sent before it. `save`, `prune` and the lease of a stream never wait for the hold.

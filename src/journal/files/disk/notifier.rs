@@ -150,3 +150,44 @@ impl Notifier {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+    use std::{fs, thread};
+
+    use super::{Subscription, Writes, now};
+
+    /// No wait that a write ends takes so long.
+    const LONG: Duration = Duration::from_secs(600);
+
+    #[test]
+    fn a_write_ends_the_waits_for_its_own_file_whichever_reader_polls() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = ["a", "b", "c"].map(|name| folder.path().join(name));
+        files.iter().for_each(|file| fs::write(file, "").unwrap());
+        let subscribe = |index: usize| Subscription::to(&files[index]).unwrap();
+        let write = |index: usize| fs::write(&files[index], "new").unwrap();
+
+        let (began, mut quiet) = (now(), subscribe(2));
+        for round in 0..50 {
+            thread::scope(|scope| {
+                let waits =
+                    [0, 0, 1].map(subscribe).map(|mut it| scope.spawn(move || it.wait(LONG)));
+                // This one may be the first to poll, and then leaves that to another.
+                assert!(quiet.wait(Duration::from_micros(round * 20)));
+                [0, 1].into_iter().for_each(write);
+                assert!(waits.into_iter().all(|wait| wait.join().unwrap()));
+            });
+        }
+        assert_eq!(quiet.seen, 0);
+
+        // A write before the wait counts, and the drop of another subscription ends no watch.
+        drop(subscribe(2));
+        write(2);
+        assert!(quiet.wait(LONG) && now() - began < LONG);
+        let descriptors = fs::read_dir("/proc/self/fd").unwrap().flatten();
+        let targets = descriptors.filter_map(|it| fs::read_link(it.path()).ok());
+        assert_eq!(targets.filter(|it| it.as_os_str() == "anon_inode:inotify").count(), 1);
+    }
+}
