@@ -3,17 +3,23 @@
 #[expect(dead_code, reason = "a replay waits for no timer")]
 #[path = "../tasks/exchange/book.rs"]
 mod book;
+#[path = "../tasks/exchange/fills.rs"]
+mod fills;
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use mainspring::Seq;
 use mainspring::journal::{Postcard, Reader};
+
+/// With these, a short run has snapshots, and prunes.
+const SMALL: &str = "--no-traders --snapshot-every 100 --segment-bytes 16384";
 
 fn program() -> Command {
     // `cargo test` builds the examples, unless it is told to run a single file.
@@ -30,12 +36,25 @@ struct Exchange {
 
 impl Exchange {
     fn start(folder: &Path) -> Self {
+        Self::with(folder, SMALL)
+    }
+
+    fn with(folder: &Path, options: &str) -> Self {
+        let mut exchange = Self::spawn(folder, options);
+        exchange.wait_until_it_serves();
+        exchange
+    }
+
+    fn spawn(folder: &Path, options: &str) -> Self {
         let mut command = program();
-        let mut child =
-            command.arg(folder).arg("--no-traders").stdout(Stdio::piped()).spawn().unwrap();
-        let mut printed = BufReader::new(child.stdout.take().unwrap()).lines();
-        let address = printed.next().unwrap().unwrap().split([' ', ';']).nth(3).unwrap().to_owned();
-        Self { child, printed, address }
+        command.arg(folder).args(options.split(' '));
+        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+        let printed = BufReader::new(child.stdout.take().unwrap()).lines();
+        Self { child, printed, address: String::new() }
+    }
+
+    fn wait_until_it_serves(&mut self) {
+        self.address = self.next_line_with(" serves ").split([' ', ';']).nth(3).unwrap().to_owned();
     }
 
     /// Connects a client. The result sends a request, unless that is empty, and returns the next answer.
@@ -69,7 +88,7 @@ impl Drop for Exchange {
 #[test]
 fn after_a_kill_the_exchange_and_its_follower_have_the_same_book() {
     let folder = tempfile::tempdir().unwrap();
-    let exchange = Exchange::start(folder.path());
+    let mut exchange = Exchange::start(folder.path());
     let (mut buyer, mut seller) = (exchange.client("buyer"), exchange.client("seller"));
     assert!(buyer("anything").starts_with("say: "));
     assert_eq!(
@@ -87,6 +106,7 @@ fn after_a_kill_the_exchange_and_its_follower_have_the_same_book() {
     });
     let book = buyer("book");
     assert!(book.starts_with("book of 110, 6: Sell 100, 7: Sell 101"), "{book}");
+    exchange.next_line_with("saved a snapshot at 100");
     drop(exchange);
 
     let mut exchange = Exchange::start(folder.path());
@@ -187,6 +207,150 @@ fn clients_that_retry_get_each_order_once_through_50_kills_and_20_orderly_stops(
     assert!(orders >= 1890 && exact_checks >= 15, "{orders} orders, {exact_checks} checks");
 }
 
+/// A client that places a few orders on each connection, and notes its fills.
+#[derive(Default)]
+struct Visitor {
+    side: &'static str,
+    /// The order of each answered request, and of each fill.
+    orders: Vec<u64>,
+    filled: Vec<u64>,
+    /// How many of the fills it has missed at first.
+    missed: usize,
+}
+
+impl Visitor {
+    /// Leaves after so many answers, whatever else it has been sent. None if the connection ends before.
+    fn visit(&mut self, address: &str, count: usize, answered: impl Fn()) -> Option<()> {
+        let mut socket = TcpStream::connect(address).ok()?;
+        socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        let (side, end) = (self.side, self.orders.len() + count);
+        let orders: String =
+            (self.orders.len()..end).map(|id| format!("{id} {side} 50 3600\n")).collect();
+        socket
+            .write_all(format!("{side}\nfills {}\n{orders}", self.filled.len()).as_bytes())
+            .ok()?;
+
+        let (mut socket, mut is_up_to_date) = (BufReader::new(socket), false);
+        while !is_up_to_date || self.orders.len() < end {
+            let mut line = String::new();
+            socket.read_line(&mut line).ok()?;
+            match line.strip_suffix('\n')?.split(' ').collect::<Vec<_>>()[..] {
+                ["fill", number, "order", order, "at", "50"] => {
+                    self.filled.push(order.parse().unwrap());
+                    self.missed += usize::from(!is_up_to_date);
+                    assert_eq!(number, format!("{}:", self.filled.len()));
+                }
+                ["fills:", count, ..] => {
+                    assert_eq!(count, self.filled.len().to_string());
+                    is_up_to_date = true;
+                }
+                [id, "order", order, ..] => {
+                    assert_eq!(id, format!("{}:", self.orders.len()));
+                    self.orders.push(order.parse().unwrap());
+                    answered();
+                }
+                _ => assert!(line == "your name?\n" || line.ends_with(" filled at 50\n"), "{line}"),
+            }
+        }
+        Some(())
+    }
+}
+
+#[test]
+fn clients_that_come_and_go_get_each_fill_once_through_50_kills() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut visitors = ["buy", "sell"].map(|side| Visitor { side, ..Visitor::default() });
+    for life in 0..50 {
+        let mut exchange = Exchange::start(folder.path());
+        let Exchange { child, printed, address } = &mut exchange;
+        let (answered, answers) = mpsc::channel();
+        thread::scope(|scope| {
+            scope.spawn(|| printed.for_each(drop));
+            // In two of five lives, one of them is away.
+            for (_, visitor) in visitors.iter_mut().enumerate().filter(|it| it.0 != life % 5) {
+                let (answered, address) = (answered.clone(), &*address);
+                let answered = move || answered.send(()).unwrap();
+                scope.spawn(move || while visitor.visit(address, 3, &answered).is_some() {});
+            }
+            drop(answered);
+            answers.iter().take(life * 7 % 10 * 4).for_each(drop);
+            child.kill().unwrap();
+        });
+    }
+
+    // The first round repeats the requests that are in doubt, and the second one gets their fills.
+    let exchange = Exchange::start(folder.path());
+    for count in [3, 0] {
+        visitors.iter_mut().for_each(|it| it.visit(&exchange.address, count, || {}).unwrap());
+    }
+    let trades = visitors.iter().map(|it| it.orders.len()).min().unwrap();
+    for Visitor { orders, filled, missed, .. } in &visitors {
+        assert_eq!(filled[..], orders[..trades], "the oldest orders are filled, each once");
+        assert!(BTreeSet::from_iter(orders).len() == orders.len() && *missed > 10, "{missed}");
+    }
+    assert!(trades > 200, "{trades}");
+}
+
+#[test]
+fn a_client_is_told_of_the_fills_that_are_no_longer_kept() {
+    let folder = tempfile::tempdir().unwrap();
+    let exchange = Exchange::with(folder.path(), "--no-traders --fills-kept 2");
+    let mut away = exchange.client("away");
+    (1..=4)
+        .for_each(|id| assert_eq!(away(&format!("sell {id} 3600")), format!("order {id} rests")));
+    drop(away);
+    let mut buyer = exchange.client("buyer");
+    (1..=4).for_each(|price| assert!(buyer("buy 9 1").ends_with(&format!(" filled at {price}"))));
+
+    let mut back = exchange.client("away");
+    let lines = ["fills 1", "", "", ""].map(&mut back);
+    assert_eq!(
+        lines,
+        ["lost: fills 2 to 2", "fill 3: order 3 at 3", "fill 4: order 4 at 4", "fills: 4 so far"]
+    );
+    assert_eq!(back("fills 2"), "fill 3: order 3 at 3");
+}
+
+#[test]
+fn a_client_that_floods_is_slowed_and_gets_each_answer() {
+    const ORDERS: usize = 30_000;
+    let folder = tempfile::tempdir().unwrap();
+    let mut exchange = Exchange::with(folder.path(), "--no-traders --backlog 500");
+    let Exchange { child, printed, address } = &mut exchange;
+    let mut socket = TcpStream::connect(&*address).unwrap();
+    socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    let lines = BufReader::new(socket.try_clone().unwrap()).lines().map_while(Result::ok);
+    let fills = thread::scope(|scope| {
+        scope.spawn(|| printed.for_each(drop));
+        let requests = "buy 5 60\nsell 5 60\n".repeat(ORDERS / 2);
+        scope.spawn(move || socket.write_all(format!("flood\nfills 0\n{requests}").as_bytes()));
+        let fills = lines.filter(|line| line.starts_with("fill ")).take(ORDERS).count();
+        child.kill().unwrap();
+        fills
+    });
+    assert_eq!(fills, ORDERS);
+}
+
+#[test]
+fn the_book_of_an_earlier_time_comes_from_the_snapshot_before_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let options = "--no-traders --snapshot-every 4 --segment-bytes 1";
+    let mut exchange = Exchange::with(folder.path(), options);
+    let mut seller = exchange.client("seller");
+    let mut sell = |count| {
+        (0..count).for_each(|_| assert!(seller("sell 7 3600").ends_with("rests")));
+        humantime::format_rfc3339_nanos(SystemTime::now()).to_string()
+    };
+    let times = [2, 3, 3].map(&mut sell);
+    exchange.next_line_with("saved a snapshot at 8");
+
+    let [early, middle, late] =
+        times.map(|time| program().arg(folder.path()).args(["--at", &time]).output().unwrap());
+    assert!(middle.stdout.starts_with(b"at 5: book of 5, 1: Sell 7, "), "{middle:?}");
+    assert!(late.stdout.starts_with(b"at 8: book of 8, "), "{late:?}");
+    assert!(!early.status.success() && early.stderr.ends_with(b" are pruned\n"), "{early:?}");
+}
+
 /// `recorded_day` is the journal of a run with the made-up traders. `answers.txt` is what its follower has printed.
 #[test]
 fn a_recorded_day_replays_to_the_same_answers() {
@@ -196,7 +360,9 @@ fn a_recorded_day_replays_to_the_same_answers() {
     while let Some(entry) = inputs.try_recv().unwrap() {
         let seq = entry.seq;
         book.apply(entry, |client, line| {
-            answers += &format!("follower at {seq}: {client:?}: {line}\n");
+            if let book::Line::Answer(line) = line {
+                answers += &format!("follower at {seq}: {client:?}: {line}\n");
+            }
         });
     }
     assert_eq!(answers, std::fs::read_to_string(day.join("answers.txt")).unwrap());
@@ -214,4 +380,34 @@ fn after_a_kill_the_standby_goes_on_with_the_same_book() {
     assert!(output.status.success(), "{output:?}");
     let printed = String::from_utf8(output.stdout).unwrap();
     assert!(printed.contains("the pause was ") && printed.contains("book of 6, "), "{printed}");
+}
+
+#[cfg(feature = "jetstream")]
+#[test]
+fn after_a_takeover_a_client_gets_the_fills_that_it_has_missed() {
+    if crate::nats::program().is_none() {
+        return crate::skipped::skip(&format!("the example's takeover ({})", crate::nats::LACK));
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let [first, second] = ["a", "b"].map(|name| folder.path().join(name));
+    let cluster = crate::nats::Cluster::start(folder.path(), 1, "").unwrap();
+    let url = cluster.url("exchange");
+    mainspring::journal::Stream::at(&url).unwrap().create(&first, 1).unwrap();
+    let options = format!("--stream {url} --snapshot-every 3");
+    let writer = Exchange::with(&first, &options);
+    let mut standby = Exchange::spawn(&second, &options);
+    standby.next_line_with("stands by");
+
+    let [mut seller, mut buyer] =
+        ["sell", "buy"].map(|side| Visitor { side, ..Visitor::default() });
+    seller.visit(&writer.address, 5, || {}).unwrap();
+    buyer.visit(&writer.address, 2, || {}).unwrap();
+    seller.visit(&writer.address, 0, || {}).unwrap();
+    buyer.visit(&writer.address, 2, || {}).unwrap();
+    drop(writer);
+
+    standby.wait_until_it_serves();
+    buyer.visit(&standby.address, 1, || {}).unwrap();
+    seller.visit(&standby.address, 0, || {}).unwrap();
+    assert_eq!((&seller.filled, seller.missed), (&seller.orders, 5));
 }

@@ -1,12 +1,14 @@
 //! The state of the exchange. It knows no clock, thread or file, so a replay of its inputs gives the same answers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
 use mainspring::Seq;
 use mainspring::journal::{Entry, Record, Timers};
 use serde::{Deserialize, Serialize};
+
+use super::fills::{Fill, Fills};
 
 /// Names the encoding of [`Input`] and of [`Book`]. Only a variant at the end, and a default field of
 /// the book, can be added without a new name.
@@ -45,12 +47,25 @@ pub(crate) enum Side {
     Sell,
 }
 
+/// What a client is told.
+pub(crate) enum Line {
+    Answer(String),
+    Fill(Fill),
+}
+
 /// An order for one unit.
 #[derive(Debug, Serialize, Deserialize)]
 struct Order {
     client: String,
     side: Side,
     price: u32,
+}
+
+impl Order {
+    /// Returns its place in the queue of its side: the best price comes first, and of equal prices the oldest.
+    fn rank(&self, id: u64) -> (u32, u64) {
+        (if self.side == Side::Buy { u32::MAX - self.price } else { self.price }, id)
+    }
 }
 
 /// The resting orders. The id of an order is the sequence number of its request.
@@ -61,9 +76,24 @@ pub(crate) struct Book {
     /// The answers by client and id. They are part of the state, so a retry is also known after a restart.
     #[serde(default)]
     answers: BTreeMap<String, BTreeMap<u64, String>>,
+    #[serde(default)]
+    fills: BTreeMap<String, Fills>,
+    #[serde(skip)]
+    fills_kept: u16,
+    /// The ranks of the orders of each side.
+    #[serde(skip)]
+    queues: [BTreeSet<(u32, u64)>; 2],
 }
 
 impl Book {
+    /// Adds what a snapshot does not have.
+    pub(crate) fn prepared(mut self, fills_kept: u16) -> Self {
+        for (id, order) in &self.orders {
+            self.queues[order.side as usize].insert(order.rank(*id));
+        }
+        Self { fills_kept, ..self }
+    }
+
     /// Returns when the next order expires.
     pub(crate) fn next_expiry(&self) -> Option<SystemTime> {
         self.expiry.first()
@@ -75,18 +105,28 @@ impl Book {
         own.fold("your orders:".into(), |line, (id, _)| format!("{line} {id}"))
     }
 
+    /// Returns the lines for a client that has seen its fills up to this number.
+    pub(crate) fn fills_after(&self, client: &str, seen: u64) -> Vec<String> {
+        self.fills.get(client).unwrap_or(&Fills::default()).lines_after(seen)
+    }
+
     /// Applies an entry. `tell` gets a client's name and a line for it.
-    pub(crate) fn apply(&mut self, entry: Entry<Input>, mut tell: impl FnMut(&str, String)) {
+    pub(crate) fn apply(&mut self, entry: Entry<Input>, mut tell: impl FnMut(&str, Line)) {
         while let Some(id) = self.expiry.take_due(entry.time) {
-            tell(&self.remove(id).client, format!("order {id} expired"));
+            tell(&self.remove(id).client, Line::Answer(format!("order {id} expired")));
         }
         // A tick has only moved the time. The inputs never skip, so there is no gap.
         let Record::Message(Input { client, request }) = entry.record else { return };
 
         let mut filled = None;
-        tell(&client, self.answer(&client, request, (entry.seq, entry.time), &mut filled));
-        if let Some((id, order)) = filled {
-            tell(&order.client, format!("order {id} filled at {}", order.price));
+        let answer = self.answer(&client, request, (entry.seq, entry.time), &mut filled);
+        tell(&client, Line::Answer(answer));
+        if let Some((id, Order { client: maker, price, .. })) = filled {
+            tell(&maker, Line::Answer(format!("order {id} filled at {price}")));
+            for (client, order) in [(client, entry.seq.get()), (maker, id)] {
+                let fills = self.fills.entry(client.clone()).or_default();
+                tell(&client, Line::Fill(fills.add(order, price, self.fills_kept.into())));
+            }
         }
     }
 
@@ -106,6 +146,7 @@ impl Book {
                     return format!("order {id} filled at {price}");
                 }
                 self.expiry.set(id, time + Duration::from_millis(life_ms.into()));
+                self.queues[side as usize].insert(order.rank(id));
                 self.orders.insert(id, order);
                 format!("order {id} rests")
             }
@@ -145,19 +186,20 @@ impl Book {
         }
     }
 
-    /// Returns the id and the price of the best resting order that a new one can take. Of equal prices, the oldest.
+    /// Returns the id and the price of the best resting order, if a new one can take it.
     fn best_match(&self, new: &Order) -> Option<(u64, u32)> {
-        let others = self.orders.iter().filter(|(_, order)| order.side != new.side);
-        let others = others.map(|(id, order)| (*id, order.price));
-        match new.side {
-            Side::Buy => others.filter(|it| it.1 <= new.price).min_by_key(|it| it.1),
-            Side::Sell => others.filter(|it| it.1 >= new.price).min_by_key(|it| u32::MAX - it.1),
-        }
+        let other_side = if new.side == Side::Buy { Side::Sell } else { Side::Buy };
+        let &(_, id) = self.queues[other_side as usize].first()?;
+        let price = self.orders[&id].price;
+        let crosses = if new.side == Side::Buy { price <= new.price } else { price >= new.price };
+        crosses.then_some((id, price))
     }
 
     fn remove(&mut self, id: u64) -> Order {
         self.expiry.cancel(&id);
-        self.orders.remove(&id).expect("the order rests")
+        let order = self.orders.remove(&id).expect("the order rests");
+        self.queues[order.side as usize].remove(&order.rank(id));
+        order
     }
 }
 

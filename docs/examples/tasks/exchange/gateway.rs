@@ -2,8 +2,18 @@
 //!
 //! A client's first line is its name. The further lines are `buy PRICE SECONDS`, `sell PRICE SECONDS`, `cancel ORDER`
 //! and `book`. With a rising id in front, as in `7 buy 99 60`, a client can send a line again after it has lost its
-//! connection. `orders` is a query: it is not recorded.
+//! connection.
+//!
+//! Two lines are queries, and are not recorded. `orders` lists the client's resting orders. `fills NUMBER` names the
+//! last fill that the client has seen, or 0. It gets each later one, first those that it has missed:
+//!
+//! ```text
+//!   lost: fills 3 to 4           only if they are no longer kept
+//!   fill 5: order 81 at 99
+//!   fills: 5 so far              the further ones come as they happen
+//! ```
 
+use std::mem::take;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -14,7 +24,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::book::{Book, Input, Request, Side};
+use super::book::{Book, Input, Line, Request, Side};
 use super::matcher::{Call, Clients};
 
 /// How long the clients have to take their last answers.
@@ -23,8 +33,9 @@ const GRACE: Duration = Duration::from_secs(5);
 const LINGER: Duration = Duration::from_secs(1);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const LINE_BYTES_MAX: u64 = 100;
-const USAGE: &str =
-    "say: [ID] buy PRICE SECONDS, [ID] sell PRICE SECONDS, [ID] cancel ORDER, book, or orders";
+/// So many lines can share one write.
+const LINES_PER_WRITE: usize = 1024;
+const USAGE: &str = "say: [ID] buy PRICE SECONDS, [ID] sell PRICE SECONDS, [ID] cancel ORDER, book, orders, or fills NUMBER";
 
 #[derive(Clone)]
 pub(crate) struct Gateway {
@@ -79,12 +90,13 @@ impl Gateway {
 
         {
             let mut requests = pin!(self.pass_requests(&client, &mut input));
+            let mut lines = Vec::new();
             loop {
                 tokio::select! {
                     () = &mut requests, if !answers.is_closed() => answers.close(),
-                    answer = answers.recv() => match answer {
-                        Some(answer) => output.write_all((answer + "\n").as_bytes()).await.ok()?,
-                        None => break,
+                    count = answers.recv_many(&mut lines, LINES_PER_WRITE) => match count {
+                        0 => break,
+                        _ => output.write_all((take(&mut lines).join("\n") + "\n").as_bytes()).await.ok()?,
                     },
                 }
             }
@@ -101,6 +113,7 @@ impl Gateway {
         while let Some(line) = read_line(input).await {
             let client = client.to_owned();
             if let Some(request) = parse(&line) {
+                // This waits while the matcher is too far behind. The socket is not read then, which slows the client.
                 let sent = self.requests.send_stamped_async(Input { client, request }).await;
                 let Ok(seq) = sent else { break };
                 last = seq;
@@ -109,13 +122,17 @@ impl Gateway {
 
             // A query sees the client's own earlier requests.
             let Ok(_) = self.applied.wait_handled_async(last).await else { return };
-            let answered = self.ask(move |book, clients| {
-                let answer = if line == "orders" { book.orders_of(&client) } else { USAGE.into() };
-                clients.tell(&client, answer);
-            });
-            answered.await;
+            self.ask(move |book, clients| answer_query(&line, &client, book, clients)).await;
         }
         self.applied.wait_handled_async(last).await.ok();
+    }
+}
+
+fn answer_query(line: &str, client: &str, book: &Book, clients: &mut Clients) {
+    match line.strip_prefix("fills ").and_then(|number| number.parse().ok()) {
+        Some(seen) => clients.resume_fills(client, book, seen),
+        None if line == "orders" => clients.tell(client, Line::Answer(book.orders_of(client))),
+        None => clients.tell(client, Line::Answer(USAGE.into())),
     }
 }
 

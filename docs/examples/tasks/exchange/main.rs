@@ -3,6 +3,7 @@
 //!
 //! ```text
 //!   clients ──▶ gateways ──▶ journal ──▶ matcher ──▶ gateways ──▶ clients
+//!                               ├──────▶ snapshots
 //!                               └──────▶ follower, in another process
 //! ```
 //!
@@ -10,8 +11,9 @@
 //! again: it prints the book that it had. `nc` makes you a client; [`gateway`] has the lines.
 //!
 //! The matcher reads its inputs from the journal, so an answer means that the request is on the disk. Recovery is the
-//! same loop, and so are the follower and the test that replays a day. Clients are served only after the recovery.
-//! Ctrl-C closes the journal: the matcher then applies and answers all that was stored, and saves a snapshot.
+//! same loop, and so are the snapshots, the follower, and `--at`, which prints the book of an earlier time. Clients are
+//! served only after the recovery. If they send more than the matcher can apply, the journal makes them wait. Ctrl-C
+//! closes the journal: all that was stored is then applied and answered, and a last snapshot is saved.
 //!
 //! With `--features jetstream`, a second process can take over. `standby` has its start, and `failover` shows it.
 
@@ -20,99 +22,98 @@
 mod book;
 #[cfg(feature = "jetstream")]
 mod failover;
+mod fills;
 mod gateway;
 mod matcher;
 #[cfg(feature = "jetstream")]
 #[path = "../../../../tests/support/nats.rs"]
 mod nats;
+mod options;
 #[cfg(feature = "jetstream")]
 #[path = "../../../../tests/support/ports.rs"]
 mod ports;
+mod snapshots;
 #[cfg(feature = "jetstream")]
 mod standby;
 
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::process::{Command, ExitCode, Stdio};
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 use std::{env, io};
 
-use mainspring::journal::{self, Journal, Postcard, Reader, latest_snapshot};
+use mainspring::journal::{self, Journal, Postcard, Reader, seq_before};
 use mainspring::{Engine, Seq};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
 
-use book::{Book, Input, SCHEMA};
+use book::{Book, Input, Line, SCHEMA};
 use gateway::Gateway;
+use options::{Mode, Options};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// It is small, so that a short run prunes.
-const SEGMENT_BYTES: u32 = 16 << 10;
-
-const USAGE: &str = "\
-usage: exchange [FOLDER] [--no-traders]; the folder is target/exchange by default
-with the feature jetstream:
-  exchange --failover                              kill a writer, and watch its standby go on
-  exchange --servers                               run three servers of NATS until Ctrl-C
-  exchange FOLDER --stream URL --listen ADDRESS    stand by, and then serve";
+/// The requests that wait for the journal, of all clients together.
+const CAPACITY: usize = 4096;
+/// A request can bring its client its answer, the notice of its own resting order, and two fills.
+const LINES_PER_REQUEST: usize = 4;
 
 fn main() -> ExitCode {
-    let words: Vec<_> = env::args().skip(1).collect();
-    let result = match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        [] => run("target/exchange", true),
-        ["--no-traders"] => run("target/exchange", false),
-        [folder] if !folder.starts_with('-') => run(folder, true),
-        [folder, "--no-traders"] => run(folder, false),
-        [folder, "--follow"] => follow(folder),
+    let result = Options::parse(env::args().skip(1)).and_then(|options| match &options.mode {
+        Mode::Serve => run(&options),
+        Mode::Follow => follow(&options),
+        Mode::ShowAt(time) => show_at(&options, *time),
         #[cfg(feature = "jetstream")]
-        [folder, "--stream", url, "--listen", address] => standby::run(folder, url, address),
+        Mode::StandBy(url) => standby::run(&options, url),
         #[cfg(feature = "jetstream")]
-        ["--failover"] => failover::show(),
+        Mode::Failover => failover::show(),
         #[cfg(feature = "jetstream")]
-        ["--servers"] => failover::run_servers(),
-        _ => Err(USAGE.into()),
-    };
+        Mode::Servers => failover::run_servers(),
+    });
     result
         .inspect_err(|error| eprintln!("error: {error}"))
         .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
 #[tokio::main]
-async fn run(folder: &str, has_traders: bool) -> Result {
-    let journal = Journal::open(folder, SCHEMA, Postcard)?;
-    serve(journal, load(folder)?, folder, "127.0.0.1:0", has_traders).await
+async fn run(options: &Options) -> Result {
+    let journal = Journal::open(&options.folder, SCHEMA, Postcard)?;
+    serve(journal, snapshots::load(options, Seq::MAX)?, options).await
 }
 
 /// Serves clients as the journal's writer. The book has all entries up to `applied`.
 async fn serve(
     journal: journal::Builder<Input>,
     (applied, book): (Seq, Book),
-    folder: &str,
-    address: &str,
-    has_traders: bool,
+    options: &Options,
 ) -> Result {
-    let journal = journal.segment_bytes(SEGMENT_BYTES);
+    let journal = journal.segment_bytes(options.segment_bytes).upgrade_only_at_snapshot();
     let recovered = journal.last();
-    let engine = Engine::builder().start_after(recovered).build()?;
+    let engine = Engine::builder().capacity(CAPACITY).start_after(recovered).build()?;
     let (requests, input) = engine.channel();
-    let journal = journal.upgrade_only_at_snapshot().input(input, |it| it).start(&engine)?;
-    let saved = latest_snapshot(folder)?.map_or(Seq::ZERO, |(seq, _)| seq);
-    let entries = journal.read_after(applied)?.into_async()?;
+    let journal = Arc::new(journal.input(input, |it| it).start(&engine)?);
+    let entries = journal.read_after(applied)?.name("matcher");
+    let entries = entries.limit_backlog(options.backlog.into())?.into_async()?;
+    let (saved, copy) = snapshots::load(options, Seq::MAX)?;
 
     let (mut interrupt, mut terminate) =
         (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-    let listener = TcpListener::bind(address).await?;
-    let address = listener.local_addr()?;
+    let listener = TcpListener::bind(&options.address).await?;
+    let (address, folder) = (listener.local_addr()?, options.folder.as_str());
     println!("process {} serves {address}; its journal is {folder}", std::process::id());
     // The follower ends when its input closes, and so with this process.
     let mut follower = Command::new(env::current_exe()?);
     let mut follower = follower.args([folder, "--follow"]).stdin(Stdio::piped()).spawn()?;
-    for side in ["buy", "sell"].into_iter().filter(|_| has_traders) {
+    for side in ["buy", "sell"].into_iter().filter(|_| options.has_traders) {
         tokio::spawn(trade(address, side));
     }
+
+    let (for_snapshots, every) = (journal.clone(), options.snapshot_every);
+    let saving = spawn_blocking(move || snapshots::run(&for_snapshots, (saved, copy), every));
 
     let (matcher, calls) = mpsc::channel(64);
     let gateway =
@@ -126,7 +127,10 @@ async fn serve(
         gateway.accept(listener).await;
         Some(())
     };
-    let mut matching = pin!(matcher::run(&journal, entries, book, saved, calls));
+    // A client that reads its lines is never disconnected for the answers to its own requests.
+    let unanswered_max = 2 * CAPACITY + options.backlog as usize;
+    let unread_max = LINES_PER_REQUEST * unanswered_max + usize::from(options.fills_kept);
+    let mut matching = pin!(matcher::run(entries, book, calls, unread_max));
     let matching_until_stopped = async {
         tokio::select! {
             failed = &mut matching => return failed,
@@ -138,8 +142,15 @@ async fn serve(
         matching.await
     };
     let (matched, _) = tokio::join!(matching_until_stopped, serving);
+
+    // A matcher that has failed has not closed the journal.
+    journal.close_async().await.ok();
+    let last_snapshot = saving.await;
     follower.wait()?;
-    matched
+    let last = matched?;
+    last_snapshot??;
+    print_line(format!("stopped at {last}"));
+    Ok(())
 }
 
 /// Both processes print to one output. `println!` writes a long line in pieces, between which the other can print.
@@ -148,26 +159,37 @@ fn print_line(mut line: String) {
     print!("{line}");
 }
 
-fn load(folder: &str) -> Result<(Seq, Book)> {
-    let Some((seq, state)) = latest_snapshot(folder)? else { return Ok(Default::default()) };
-    Ok((seq, serde_json::from_slice(&state)?))
+/// Prints the book as it was just before a time. The records since the snapshot before that must not be pruned.
+fn show_at(options: &Options, time: SystemTime) -> Result {
+    let last = seq_before(&options.folder, time)?;
+    let (saved, mut book) = snapshots::load(options, last)?;
+    let mut inputs = Reader::open(&options.folder, SCHEMA, Postcard, saved)?;
+    while inputs.position() < last
+        && let Some(entry) = inputs.try_recv()?
+    {
+        book.apply(entry, |_, _| {});
+    }
+    print_line(format!("at {last}: {book}"));
+    Ok(())
 }
 
 /// Keeps a copy of the book, and prints what each client is told.
-fn follow(folder: &str) -> Result {
+fn follow(options: &Options) -> Result {
     // This only ties the process to its parent.
     std::thread::spawn(|| {
         io::copy(&mut io::stdin(), &mut io::sink()).ok();
         std::process::exit(0)
     });
     loop {
-        let (saved, mut book) = load(folder)?;
+        let (saved, mut book) = snapshots::load(options, Seq::MAX)?;
         let mut copy = || -> std::result::Result<(), journal::Error> {
-            let mut inputs = Reader::open(folder, SCHEMA, Postcard, saved)?;
+            let mut inputs = Reader::open(&options.folder, SCHEMA, Postcard, saved)?;
             while let Some(entry) = inputs.recv()? {
                 let seq = entry.seq;
                 book.apply(entry, |client, line| {
-                    print_line(format!("follower at {seq}: {client:?}: {line}"));
+                    if let Line::Answer(line) = line {
+                        print_line(format!("follower at {seq}: {client:?}: {line}"));
+                    }
                 });
             }
             Ok(())

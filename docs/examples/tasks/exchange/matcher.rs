@@ -3,85 +3,75 @@
 use std::collections::HashMap;
 
 use mainspring::Seq;
-use mainspring::journal::{AsyncReader, Error, Journal};
+use mainspring::journal::AsyncReader;
 use tokio::sync::mpsc;
 
-use super::book::{Book, Input};
-use super::{Result, print_line};
-
-/// It is small, so that a short run has snapshots and prunes.
-const SNAPSHOT_EVERY: u64 = 100;
-/// A client that leaves so many answers unread is disconnected.
-const UNREAD_MAX: usize = 4096;
+use super::Result;
+use super::book::{Book, Input, Line};
 
 /// What a gateway asks of the matcher. It is not recorded, so it cannot change the book.
 pub(crate) type Call = Box<dyn FnOnce(&Book, &mut Clients) + Send>;
 
-/// The connected clients, by their names.
-#[derive(Default)]
-pub(crate) struct Clients(HashMap<String, mpsc::Sender<String>>);
+/// The connected clients.
+pub(crate) struct Clients {
+    by_name: HashMap<String, Client>,
+    /// A client that leaves so many lines unread is disconnected.
+    unread_max: usize,
+}
+
+struct Client {
+    lines: mpsc::Sender<String>,
+    wants_fills: bool,
+}
 
 impl Clients {
     /// Returns the lines for a client. A second connection with its name ends the first.
     pub(crate) fn connect(&mut self, name: &str) -> mpsc::Receiver<String> {
-        let (sender, lines) = mpsc::channel(UNREAD_MAX);
-        self.0.retain(|_, client| !client.is_closed());
-        self.0.insert(name.to_owned(), sender);
-        lines
+        let (lines, received) = mpsc::channel(self.unread_max);
+        self.by_name.retain(|_, client| !client.lines.is_closed());
+        self.by_name.insert(name.to_owned(), Client { lines, wants_fills: false });
+        received
     }
 
     /// Passes a line to a client, if that is connected. It never waits.
-    pub(crate) fn tell(&mut self, name: &str, line: String) {
-        if self.0.get(name).is_some_and(|client| client.try_send(line).is_err()) {
-            self.0.remove(name);
+    pub(crate) fn tell(&mut self, name: &str, line: Line) {
+        let Some(client) = self.by_name.get(name) else { return };
+        let text = match line {
+            Line::Answer(text) => text,
+            Line::Fill(fill) if client.wants_fills => fill.to_string(),
+            Line::Fill(_) => return,
+        };
+        if client.lines.try_send(text).is_err() {
+            self.by_name.remove(name);
         }
+    }
+
+    /// Passes the fills after a number, and each new one from now on. No entry comes in between, so none is missed.
+    pub(crate) fn resume_fills(&mut self, name: &str, book: &Book, seen: u64) {
+        if let Some(client) = self.by_name.get_mut(name) {
+            client.wants_fills = true;
+        }
+        book.fills_after(name, seen).into_iter().for_each(|it| self.tell(name, Line::Answer(it)));
     }
 }
 
-/// Applies the stored entries, and then the new ones, until the journal has closed or failed.
+/// Applies the stored entries, and then the new ones, until the journal has closed or failed. Returns the last number.
 ///
-/// No client is connected during the recovery, so the old answers reach none. `saved` is the newest snapshot.
+/// No client is connected during the recovery, so the old answers reach none.
 pub(crate) async fn run(
-    journal: &Journal<Input>,
     mut entries: AsyncReader<Input>,
     mut book: Book,
-    mut saved: Seq,
     mut calls: mpsc::Receiver<Call>,
-) -> Result {
-    let mut clients = Clients::default();
-    let mut tried = saved;
+    unread_max: usize,
+) -> Result<Seq> {
+    let mut clients = Clients { by_name: HashMap::new(), unread_max };
     loop {
         tokio::select! {
             entry = entries.recv_by(book.next_expiry()) => match entry? {
                 Some(entry) => book.apply(entry, |client, line| clients.tell(client, line)),
-                None => break,
+                None => return Ok(entries.position()),
             },
             Some(call) = calls.recv() => call(&book, &mut clients),
         }
-
-        if entries.position().get() - tried.get() >= SNAPSHOT_EVERY {
-            tried = entries.position();
-            match save(journal, &book, tried, saved).await {
-                Ok(()) => saved = tried,
-                // The journal still has all that a recovery needs.
-                Err(error) => eprintln!("no snapshot at {tried}: {error}"),
-            }
-        }
     }
-
-    // After a snapshot at the very end, the next version may have a new schema.
-    match save(journal, &book, entries.position(), saved).await {
-        Err(error) if matches!(error.downcast_ref(), Some(Error::InUse { .. })) => {
-            eprintln!("no last snapshot: another process has taken over");
-        }
-        result => result?,
-    }
-    print_line(format!("stopped at {}", entries.position()));
-    Ok(())
-}
-
-/// Prunes first, since a full disk may need the space. The snapshot `before` stays usable.
-async fn save(journal: &Journal<Input>, book: &Book, seq: Seq, before: Seq) -> Result {
-    journal.prune_async(before).await?;
-    Ok(journal.save_async(seq, serde_json::to_vec(book)?).await?)
 }

@@ -1,0 +1,84 @@
+//! The command line.
+
+use std::time::SystemTime;
+
+use super::Result;
+
+const USAGE: &str = "\
+usage: exchange [FOLDER] [OPTION]...    the folder is target/exchange by default
+  --no-traders                 start without the two made-up clients
+  --at TIME                    only print the book as it was at a time in UTC, such as '2026-12-31 10:31:00'
+  --backlog N                  slow the clients when the matcher is so many entries behind [4096]
+  --snapshot-every N           entries between two snapshots [1000000]
+  --segment-bytes N            the size of the journal's files [67108864]
+  --fills-kept N               fills that are kept for each client [1000]
+with the feature jetstream:
+  --failover                   kill a writer, and watch its standby go on
+  --servers                    run three servers of NATS until Ctrl-C
+  --stream URL --listen ADDRESS    stand by, and then serve";
+
+pub(crate) enum Mode {
+    Serve,
+    Follow,
+    ShowAt(SystemTime),
+    #[cfg(feature = "jetstream")]
+    StandBy(String),
+    #[cfg(feature = "jetstream")]
+    Failover,
+    #[cfg(feature = "jetstream")]
+    Servers,
+}
+
+pub(crate) struct Options {
+    pub(crate) mode: Mode,
+    pub(crate) folder: String,
+    pub(crate) address: String,
+    pub(crate) has_traders: bool,
+    pub(crate) backlog: u32,
+    pub(crate) snapshot_every: u64,
+    pub(crate) segment_bytes: u32,
+    pub(crate) fills_kept: u16,
+}
+
+impl Options {
+    pub(crate) fn parse(words: impl Iterator<Item = String>) -> Result<Self> {
+        let mut words = words.peekable();
+        let folder = words.next_if(|word| !word.starts_with('-'));
+        let mut options = Self {
+            mode: Mode::Serve,
+            folder: folder.unwrap_or_else(|| "target/exchange".into()),
+            address: "127.0.0.1:0".into(),
+            has_traders: true,
+            backlog: 4096,
+            snapshot_every: 1_000_000,
+            segment_bytes: 64 << 20,
+            fills_kept: 1000,
+        };
+        while let Some(word) = words.next() {
+            let value = || words.next().unwrap_or_default();
+            options.set(&word, value).map_err(|cause| format!("{word}: {cause}\n{USAGE}"))?;
+        }
+        Ok(options)
+    }
+
+    fn set(&mut self, option: &str, value: impl FnOnce() -> String) -> Result {
+        match option {
+            "--no-traders" => self.has_traders = false,
+            "--listen" => self.address = value(),
+            "--backlog" => self.backlog = value().parse()?,
+            "--snapshot-every" => self.snapshot_every = value().parse()?,
+            "--segment-bytes" => self.segment_bytes = value().parse()?,
+            "--fills-kept" => self.fills_kept = value().parse()?,
+            "--at" => self.mode = Mode::ShowAt(humantime::parse_rfc3339_weak(&value())?),
+            "--follow" => self.mode = Mode::Follow,
+            #[cfg(feature = "jetstream")]
+            "--stream" => (self.mode, self.has_traders) = (Mode::StandBy(value()), false),
+            #[cfg(feature = "jetstream")]
+            "--failover" => self.mode = Mode::Failover,
+            #[cfg(feature = "jetstream")]
+            "--servers" => self.mode = Mode::Servers,
+            _ => return Err("there is no such option".into()),
+        }
+        Ok(())
+    }
+}
