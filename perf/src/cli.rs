@@ -41,8 +41,8 @@ Examples:
   cargo perf membership                         clusters of foca and of mainspring, simulated
 
 perf/figures measures what perf/FIGURES.md shows. For engine, ordered, node, feed, sp, objects,
-c, journal, busy, cores, chat-server, supervise, membership and route, PERF_STORE=DIR stores the
-figures, and PERF_SECONDS=N begins no round after N seconds.
+c, journal, exchange, busy, cores, chat-server, supervise, membership and route, PERF_STORE=DIR
+stores the figures, and PERF_SECONDS=N begins no round after N seconds.
 
 Exit status: 0 if all runs succeeded, 1 if a run failed (lost messages, a wrong sum, a hang) or was
 interrupted, 2 if the command line is wrong.";
@@ -183,6 +183,11 @@ pub(crate) enum Command {
         /// Runs beside so many threads that only compute.
         #[arg(long, value_name = "THREADS", default_value_t = 0, value_parser = value_parser!(u32).range(0..=1024))]
         busy: u32,
+    },
+    /// Compares a whole exchange with the same one on crossbeam and a log by hand. PERF_DISK=DIR chooses the disk.
+    Exchange {
+        #[arg(default_value_t = 15, help = "How often each service has its turn")]
+        rounds: u32,
     },
     /// Compares the C interface with Rust and with libzmq. Needs libzmq installed.
     C {

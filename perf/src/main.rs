@@ -155,6 +155,7 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
         Command::Journal { rounds, busy } => {
             run_apart("journal", &[rounds.into(), busy.into()], "gcc")?;
         }
+        Command::Exchange { rounds } => run_apart("exchange", &[rounds.into()], "gcc")?,
         Command::Against { args } => run_against(&args)?,
         Command::Objects { rounds } => run_apart("objects", &[rounds.into()], "libssl-dev")?,
     }

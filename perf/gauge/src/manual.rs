@@ -18,7 +18,7 @@ const PLOT: &str = "docs/speed.svg";
 const LATENCY_PLOT: &str = "docs/latency.svg";
 
 /// Each of these parts has a record, and a table in [`FIGURES`]. The part `latency` has a form of its own.
-const PARTS: [&str; 22] = [
+const PARTS: [&str; 23] = [
     "engine",
     "ordered",
     "busy",
@@ -28,6 +28,7 @@ const PARTS: [&str; 22] = [
     "ablation",
     "bytes",
     "journal",
+    "exchange",
     "node",
     "brokers",
     "services",

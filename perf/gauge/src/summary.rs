@@ -16,11 +16,13 @@ use crate::text::{in_words, interval_in_words, page_table, wrap};
 pub type Summary = &'static [(&'static str, Highlight)];
 
 const CROSSBEAM: &str = "crossbeam-channel";
+const BY_HAND: &str = "crossbeam and a log by hand";
 
 /// The table of the README.
 #[rustfmt::skip]
 pub const HEADLINE: Summary = &[
     ("ordered",     row("`hello`",             "crossbeam-select", "the program above, as a stream")),
+    ("exchange",    row("a flood, orders/s",   BY_HAND,            "a whole exchange with a journal, in a flood")),
     ("engine",      row("`one-to-one`",        CROSSBEAM,          "a stream between two threads")),
     ("engine",      row("`ping-pong`",         CROSSBEAM,          "a round trip between two threads")),
     ("busy",        row("`busy-trip`",         "std-mpsc",         "a round trip on a core that is busy")),
