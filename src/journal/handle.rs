@@ -120,7 +120,7 @@ impl<T> Journal<T> {
     ///
     /// # Blocking
     ///
-    /// Reads a few blocks near that number, to learn how many records follow.
+    /// Reads up to a few MiB near that number, to learn how many records follow. It does not read the backlog.
     ///
     /// # Errors
     ///

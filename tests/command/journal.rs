@@ -211,7 +211,20 @@ fn cat_finds_records_by_their_time_and_from_the_end() {
     (0..2).for_each(|after| fs::remove_file(path.join(format!("{after:020}.log"))).unwrap());
     assert_eq!(cat("--since 1h"), "3456note: the records up to number 2 are pruned\n");
     assert_eq!(cat(&format!("--since {}", time(3))), "3456");
-    assert!(run(path, "cat --until 1d", b"", 1).1.contains("are pruned"));
+    assert_eq!(cat("--until 1d"), "note: the records up to number 2 are pruned\n");
+
+    // No option hides damage in the records that it chooses.
+    fs::write(path.join(format!("{:020}.log", 4)), "spoilt").unwrap();
+    assert_eq!(cat(&format!("--since {} --until {}", time(3), time(3))) + &cat("--last 1"), "36");
+    for (options, expected) in [
+        (format!("--until {}", time(5)), "3\n4\n"),
+        (format!("--since {}", time(5)), ""),
+        (format!("--last 1 --until {}", time(5)), ""),
+        ("--last 2".into(), ""),
+    ] {
+        let (printed, said) = run(path, &format!("cat --decode {options}"), b"", 1);
+        assert!(printed == expected.as_bytes() && said.contains("is damaged"), "{options}: {said}");
+    }
 }
 
 #[test]

@@ -221,6 +221,20 @@ fn the_inputs_learn_what_is_stored_although_the_writer_is_held() {
 }
 
 #[test]
+fn a_skipping_input_records_a_gap_for_what_it_loses_during_a_hold() {
+    let engine = Engine::builder().capacity(4).build().unwrap();
+    let group = engine.group();
+    let builder = Simulated::default().folder().open(SCHEMA, Raw).unwrap();
+    let journal = builder.input(group.subscribe_skipping(), |it| it).start(&engine).unwrap();
+    let mut reader = journal.read_after(Seq::ZERO).unwrap().limit_backlog(0).unwrap();
+    let mut sender = group.broadcaster();
+    journal.wait_for(sender.send_stamped(message(0)).unwrap()).unwrap();
+    (1..=20).for_each(|index| _ = sender.send_stamped(message(index)).unwrap());
+    journal.close().unwrap();
+    assert_eq!(drain(&mut reader).0[1].record, Record::Gap(16));
+}
+
+#[test]
 fn in_a_flood_no_backlog_exceeds_its_limit_by_more_than_one_record() {
     const COUNT: usize = 1500;
     let Running { journal, mut sender, engine: _engine } = Running::on(&Simulated::default());

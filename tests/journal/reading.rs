@@ -278,9 +278,42 @@ fn a_follower_waits_for_a_notification_and_still_polls_if_none_comes() {
     std::thread::scope(|scope| {
         let received = scope.spawn(|| follower.recv_timeout(LONG));
         // An idle follower rests, in one wait for a notification after the other.
-        assert!(waited.iter().any(|limit| limit == Duration::from_millis(50)));
+        while waited.recv_timeout(LONG).unwrap() < Duration::from_millis(50) {}
         assert_eq!(disk.state().pause_max, Duration::ZERO);
         let seq = running.store(message(1)).unwrap();
         assert_eq!(received.join().unwrap().unwrap().unwrap().seq, seq);
     });
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn on_linux_a_follower_watches_the_head_also_a_new_one_until_it_is_dropped() {
+    use std::fs;
+    use std::os::unix::fs::MetadataExt;
+
+    let folder = tempfile::tempdir().unwrap();
+    let head = folder.path().join("head");
+    let is_watched = || {
+        let watch = format!(" ino:{:x} sdev:", head.metadata().unwrap().ino());
+        let descriptors = fs::read_dir("/proc/self/fdinfo").unwrap().flatten();
+        descriptors
+            .filter_map(|it| fs::read_to_string(it.path()).ok())
+            .any(|it| it.contains(&watch))
+    };
+    let start = || Running::start(Journal::open(&folder, SCHEMA, Raw).unwrap()).unwrap();
+    drop(start());
+    let mut follower = Reader::open(&folder, SCHEMA, Raw, Seq::ZERO).unwrap();
+    for index in 1..=2 {
+        let mut running = start();
+        let mut tries = (0..10_000).map(|_| follower.recv_timeout(Duration::from_millis(2)));
+        assert!(tries.any(|result| matches!(result, Err(Error::Timeout)) && is_watched()));
+        running.store_all([index]);
+        assert_eq!(follower.recv().unwrap().unwrap().record, Record::Message(message(index)));
+        drop(running);
+        if index == 1 {
+            fs::remove_file(&head).unwrap();
+        }
+    }
+    drop(follower);
+    assert!(!is_watched());
 }

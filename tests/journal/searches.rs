@@ -91,14 +91,27 @@ fn damage_in_front_of_the_place_does_not_matter_and_damage_at_it_is_reported() {
     assert_fails!(disk.folder().seq_before(entries[5].time), Error::Damaged { .. });
     assert_fails!(disk.folder().seq_before_last(9, Seq::MAX), Error::Damaged { .. });
 
-    // A header behind the place hides no record in front of it. A bad block may have had the time.
+    // Bad are: a segment's header, the blocks of 14 and 19 in front of good ones, and the last block of a segment.
     let disk = closed_journal(20);
     disk.edit(&segment(9), |bytes| bytes[20] ^= 1);
-    disk.edit(&segment(15), |bytes| bytes[HEADER + BLOCK + 9] ^= 1);
-    for (wanted, found) in [(5, 4), (11, 9), (18, 16)] {
-        assert_eq!(disk.folder().seq_before(entries[wanted - 1].time).unwrap().get(), found);
-        assert_fails!(read_after(&disk, found), Error::Damaged { .. });
+    for (after, block) in [(12, 1), (15, 2), (18, 0)] {
+        disk.edit(&segment(after), |bytes| bytes[HEADER + block * BLOCK + 9] ^= 1);
     }
+    let find = |seq: usize, later| disk.folder().seq_before(entries[seq - 1].time + later);
+    for seq in [5, 9, 13, 16, 17] {
+        assert_eq!(find(seq, Duration::ZERO).unwrap().get(), seq as u64 - 1);
+    }
+    assert_eq!(find(20, NANO).unwrap().get(), 20);
+    for seq in [10, 11, 14, 15, 18, 19, 20] {
+        assert_fails!(find(seq, Duration::ZERO), Error::Damaged { .. });
+    }
+
+    // An archive has no head, which would tell that the journal goes on.
+    disk.put("head", None);
+    assert_fails!(find(20, NANO), Error::Damaged { .. });
+    assert_fails!(disk.folder().seq_before_last(0, Seq::MAX), Error::Damaged { .. });
+    disk.put(&segment(3), None);
+    assert_fails!(find(5, NANO), Error::Missing { .. });
 }
 
 #[test]

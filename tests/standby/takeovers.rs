@@ -256,3 +256,19 @@ fn one_server_that_refuses_ends_no_writer_while_the_others_elect() {
     a.route.state.lock().is_cut = true;
     assert_fails!(writer.store(message(2)), Error::Unreachable { cause, .. } if cause.contains("login"));
 }
+
+#[test]
+fn a_writer_that_a_reader_holds_back_keeps_its_lease_and_saves() {
+    let (world, [mut a]) = machines();
+    a.lease = Duration::from_millis(100);
+    let mut writer = a.writer().unwrap();
+    let _reader = writer.journal.read_after(Seq::ZERO).unwrap().limit_backlog(0).unwrap();
+    writer.store_all([1]);
+    writer.sender.send_stamped(message(2)).unwrap();
+    writer.journal.save(Seq::new(1), b"state").unwrap();
+    writer.journal.prune(Seq::new(1)).unwrap();
+
+    let stored = world.lock().last();
+    world.wait_until(|it| it.last() >= stored + 3);
+    assert_eq!((writer.journal.last().get(), writer.journal.close().unwrap().get()), (1, 2));
+}

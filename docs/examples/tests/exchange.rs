@@ -315,7 +315,7 @@ fn a_client_is_told_of_the_fills_that_are_no_longer_kept() {
 fn a_client_that_floods_is_slowed_and_gets_each_answer() {
     const ORDERS: usize = 30_000;
     let folder = tempfile::tempdir().unwrap();
-    let mut exchange = Exchange::with(folder.path(), "--no-traders --backlog 500");
+    let mut exchange = Exchange::with(folder.path(), "--no-traders --backlog 199");
     let Exchange { child, printed, address } = &mut exchange;
     let mut socket = TcpStream::connect(&*address).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
@@ -329,6 +329,12 @@ fn a_client_that_floods_is_slowed_and_gets_each_answer() {
         fills
     });
     assert_eq!(fills, ORDERS);
+
+    // The journal has never taken more than the matcher has allowed. The records of a block have one time.
+    let mut inputs =
+        Reader::<book::Input>::open(&folder, book::SCHEMA, Postcard, Seq::ZERO).unwrap();
+    let times = Vec::from_iter(std::iter::from_fn(|| Some(inputs.try_recv().unwrap()?.time)));
+    assert!(times.chunk_by(|a, b| a == b).all(|block| block.len() <= 200));
 }
 
 #[test]

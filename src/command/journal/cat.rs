@@ -92,10 +92,12 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
 
 /// Returns the number from which --last counts back. A writer may add further records before the reader is open.
 fn find_end(args: &Args) -> Result<Seq, Error> {
-    Ok(match (args.until, args.last) {
-        (Some(until), _) => journal::seq_before(&args.folder, until + Duration::from_nanos(1))?,
-        (None, Some(_)) => journal::seq_before_last(&args.folder, 0, Seq::MAX)?,
-        (None, None) => Seq::MAX,
+    Ok(match (args.last, args.until) {
+        (None, _) => Seq::MAX,
+        (Some(_), None) => journal::seq_before_last(&args.folder, 0, Seq::MAX)?,
+        (Some(_), Some(until)) => {
+            journal::seq_before(&args.folder, until + Duration::from_nanos(1))?
+        }
     })
 }
 

@@ -53,7 +53,9 @@ pub(super) use appender::Appender;
 pub(super) use cursor::Cursor;
 pub use disk::{Disk, DiskFile, Writes};
 pub use folder::Folder;
-pub(super) use folder::{Lock, POLL, ThreadStart};
+#[cfg(feature = "jetstream")]
+pub(super) use folder::ThreadStart;
+pub(super) use folder::{Lock, POLL};
 pub(super) use format::{BlockBuffer, Head, Id, Time};
 pub(super) use recovery::Recovered;
 pub use search::{seq_before, seq_before_last};

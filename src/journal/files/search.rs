@@ -7,8 +7,9 @@ use std::time::SystemTime;
 
 use super::cursor::Cursor;
 use super::folder::{Folder, segment_name};
-use super::format::{Head, Time};
+use super::format::{BlockHeader, Head, Time};
 use super::segment::Segment;
+use super::watch::End;
 use crate::Seq;
 use crate::journal::entry::Record;
 use crate::journal::error::{Error, Result};
@@ -32,8 +33,7 @@ const FIRST_STRETCH: u64 = 1024;
 /// # Errors
 ///
 /// [`NoJournal`](Error::NoJournal), or [`Pruned`](Error::Pruned) if a record of that time or a later one is deleted.
-/// An error of the disk. In front of damage that may hide the place, the search ends without an error, and a reader
-/// reports the damage.
+/// Damage, if it may hide the place. An error of the disk.
 pub fn seq_before(folder: impl AsRef<Path>, time: SystemTime) -> Result<Seq> {
     Folder::at(folder.as_ref())?.seq_before(time)
 }
@@ -69,16 +69,29 @@ impl Folder {
 
         // Only the last segment can have a block that is not synced.
         let is_last = Some(segment.header.after) == last;
-        let head = is_last.then(|| self.find_end(segment.header.id)).transpose()?;
-        let limit = head.map_or(u64::MAX, |end| end.head.limit_in(segment.header.after));
+        let end = is_last.then(|| self.find_end(segment.header.id)).transpose()?;
+        let limit = end.as_ref().map_or(u64::MAX, |end| end.head.limit_in(segment.header.after));
 
-        segment.leap(limit, |block| block.time < time)?;
-        while segment.next_block(limit, Seq::ZERO)?.is_some() {
+        let is_earlier = |block: &BlockHeader| block.time < time;
+        segment.leap(limit, is_earlier)?;
+        while segment.position.offset < limit
+            && (segment.next_block(limit, Seq::ZERO)?.is_some()
+                || segment.leap_over_damage(limit, is_earlier)?)
+        {
             if segment.position.time >= time {
                 return Ok(segment.before.last);
             }
         }
-        Ok(segment.position.last)
+
+        let reached = segment.position.last;
+        match end {
+            Some(end) if reached >= end.head.last => end.damage.map_or(Ok(reached), Err),
+            // The writer has begun that segment since the listing.
+            _ if !segment.is_at_start() && Segment::open(self, reached, None)?.is_some() => {
+                Ok(reached)
+            }
+            _ => Err(segment.loss(self)?),
+        }
     }
 
     /// Opens the last segment that follows a record before this time. Passes over segments without a good header.
@@ -112,7 +125,8 @@ impl Folder {
         if names.is_empty() {
             return Err(self.no_journal());
         }
-        let head = self.find_end(self.open_last_segment()?.header.id)?.head;
+        let End { head, damage } = self.find_end(self.open_last_segment()?.header.id)?;
+        damage.filter(|_| up_to > head.last).map_or(Ok(()), Err)?;
 
         let (mut end, mut stretch) = (up_to.min(head.last), count.max(FIRST_STRETCH));
         for &start in names.iter().rev() {

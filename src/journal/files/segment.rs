@@ -229,23 +229,49 @@ impl Segment {
         }
     }
 
-    /// Moves close to the end of the blocks that are `in_front`, by halving. It checks only the headers that it meets.
+    /// Moves close to the end of the blocks that are `in_front`. It checks only the headers that it meets.
+    ///
+    /// Large blocks are few, so it goes from header to header. Among small ones, it halves the distance.
     pub(super) fn leap(&mut self, limit: u64, in_front: impl Fn(&BlockHeader) -> bool) -> Result {
-        let mut end = limit.min(self.file().size()?);
+        let limit = limit.min(self.file().size()?);
+        let mut end = limit;
         while end.saturating_sub(self.position.offset) > READ_BYTES as u64 {
-            let middle = self.position.offset.midpoint(end);
-            let found = self.find_block_behind(middle);
-            // The search can have read bytes that are not synced.
-            self.window.len = 0;
-            match found?.filter(|it| in_front(&it.header) && it.end().offset <= end) {
-                Some(block) => {
-                    self.move_to(block.end());
-                    self.last_block = Some(block);
+            let offset = self.position.offset;
+            let (start, found) = match self.header_at(offset)? {
+                Some(header) if header.block_len() > READ_BYTES => {
+                    (offset, Some(KnownBlock { offset, header }))
                 }
-                None => end = middle,
+                _ => {
+                    let middle = offset.midpoint(end);
+                    let bytes = self.window.load(middle, READ_BYTES, limit)?;
+                    (middle, blocks_in(&self.window.buffer[bytes], middle, self.seed).next())
+                }
+            };
+            match found.filter(|it| in_front(&it.header) && it.end().offset <= limit) {
+                Some(block) => self.move_behind(block),
+                None => end = start,
             }
         }
         Ok(())
+    }
+
+    /// Moves from a bad block behind the next good header, if that is `in_front`.
+    pub(super) fn leap_over_damage(
+        &mut self,
+        limit: u64,
+        in_front: impl Fn(&BlockHeader) -> bool,
+    ) -> Result<bool> {
+        let found = self.find_block_behind(self.position.offset)?;
+        let found = found.filter(|it| in_front(&it.header) && it.end().offset <= limit);
+        if let Some(block) = found {
+            self.move_behind(block);
+        }
+        Ok(found.is_some())
+    }
+
+    fn move_behind(&mut self, block: KnownBlock) {
+        self.move_to(block.end());
+        self.last_block = Some(block);
     }
 
     /// Reads all good blocks before `limit`.

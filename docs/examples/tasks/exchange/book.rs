@@ -54,7 +54,7 @@ pub(crate) enum Line {
 }
 
 /// An order for one unit.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Order {
     client: String,
     side: Side,
@@ -69,7 +69,7 @@ impl Order {
 }
 
 /// The resting orders. The id of an order is the sequence number of its request.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Book {
     orders: BTreeMap<u64, Order>,
     expiry: Timers<u64>,

@@ -13,7 +13,7 @@ pub(crate) struct Fill {
     price: u32,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Fills {
     count: u64,
     kept: VecDeque<Fill>,

@@ -86,10 +86,10 @@ impl Gateway {
         output.write_all(b"your name?\n").await.ok()?;
         let client = read_line(&mut input).await?;
         let name = client.clone();
-        let mut answers = self.ask(move |_, clients| clients.connect(&name)).await?;
+        let (connection, mut answers) = self.ask(move |_, clients| clients.connect(&name)).await?;
 
         {
-            let mut requests = pin!(self.pass_requests(&client, &mut input));
+            let mut requests = pin!(self.pass_requests(&client, connection, &mut input));
             let mut lines = Vec::new();
             loop {
                 tokio::select! {
@@ -108,7 +108,12 @@ impl Gateway {
     }
 
     /// Passes requests on until the client or the journal ends. Returns when each stored one has its answer.
-    async fn pass_requests(&self, client: &str, input: &mut (impl AsyncBufRead + Unpin)) {
+    async fn pass_requests(
+        &self,
+        client: &str,
+        connection: u64,
+        input: &mut (impl AsyncBufRead + Unpin),
+    ) {
         let mut last = Seq::ZERO;
         while let Some(line) = read_line(input).await {
             let client = client.to_owned();
@@ -122,7 +127,13 @@ impl Gateway {
 
             // A query sees the client's own earlier requests.
             let Ok(_) = self.applied.wait_handled_async(last).await else { return };
-            self.ask(move |book, clients| answer_query(&line, &client, book, clients)).await;
+            let answered = self.ask(move |book, clients| {
+                // A later connection asks for its own fills, and must not get them twice.
+                if clients.has(&client, connection) {
+                    answer_query(&line, &client, book, clients);
+                }
+            });
+            answered.await;
         }
         self.applied.wait_handled_async(last).await.ok();
     }

@@ -43,7 +43,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use std::{env, io};
 
-use mainspring::journal::{self, Journal, Postcard, Reader, seq_before};
+use mainspring::journal::{self, Journal, Postcard, Reader, latest_snapshot, seq_before};
 use mainspring::{Engine, Seq};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -98,7 +98,7 @@ async fn serve(
     let journal = Arc::new(journal.input(input, |it| it).start(&engine)?);
     let entries = journal.read_after(applied)?.name("matcher");
     let entries = entries.limit_backlog(options.backlog.into())?.into_async()?;
-    let (saved, copy) = snapshots::load(options, Seq::MAX)?;
+    let saved = latest_snapshot(&options.folder)?.map_or(Seq::ZERO, |(seq, _)| seq);
 
     let (mut interrupt, mut terminate) =
         (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
@@ -112,8 +112,13 @@ async fn serve(
         tokio::spawn(trade(address, side));
     }
 
-    let (for_snapshots, every) = (journal.clone(), options.snapshot_every);
-    let saving = spawn_blocking(move || snapshots::run(&for_snapshots, (saved, copy), every));
+    let saving = spawn_blocking({
+        let (journal, book, every) = (journal.clone(), book.clone(), options.snapshot_every);
+        move || {
+            let result = snapshots::run(&journal, (applied, book), saved, every);
+            result.inspect_err(|error| eprintln!("no further snapshots: {error}"))
+        }
+    });
 
     let (matcher, calls) = mpsc::channel(64);
     let gateway =

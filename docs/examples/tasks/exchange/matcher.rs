@@ -15,22 +15,31 @@ pub(crate) type Call = Box<dyn FnOnce(&Book, &mut Clients) + Send>;
 /// The connected clients.
 pub(crate) struct Clients {
     by_name: HashMap<String, Client>,
+    connections: u64,
     /// A client that leaves so many lines unread is disconnected.
     unread_max: usize,
 }
 
 struct Client {
+    connection: u64,
     lines: mpsc::Sender<String>,
     wants_fills: bool,
 }
 
 impl Clients {
-    /// Returns the lines for a client. A second connection with its name ends the first.
-    pub(crate) fn connect(&mut self, name: &str) -> mpsc::Receiver<String> {
+    /// Returns the id of a new connection, and its lines. A second connection with one name ends the first.
+    pub(crate) fn connect(&mut self, name: &str) -> (u64, mpsc::Receiver<String>) {
         let (lines, received) = mpsc::channel(self.unread_max);
+        self.connections += 1;
+        let connection = self.connections;
         self.by_name.retain(|_, client| !client.lines.is_closed());
-        self.by_name.insert(name.to_owned(), Client { lines, wants_fills: false });
-        received
+        self.by_name.insert(name.to_owned(), Client { connection, lines, wants_fills: false });
+        (connection, received)
+    }
+
+    /// Whether this is still the connection of a client.
+    pub(crate) fn has(&self, name: &str, connection: u64) -> bool {
+        self.by_name.get(name).is_some_and(|client| client.connection == connection)
     }
 
     /// Passes a line to a client, if that is connected. It never waits.
@@ -64,7 +73,7 @@ pub(crate) async fn run(
     mut calls: mpsc::Receiver<Call>,
     unread_max: usize,
 ) -> Result<Seq> {
-    let mut clients = Clients { by_name: HashMap::new(), unread_max };
+    let mut clients = Clients { by_name: HashMap::new(), connections: 0, unread_max };
     loop {
         tokio::select! {
             entry = entries.recv_by(book.next_expiry()) => match entry? {

@@ -16,14 +16,17 @@ pub(crate) fn load(options: &Options, seq: Seq) -> Result<(Seq, Book)> {
     Ok((saved, book.prepared(options.fills_kept)))
 }
 
-/// Saves snapshots until the journal has closed or failed. It begins with the newest one.
+/// Saves snapshots until the journal has closed or failed. The book has all entries up to `applied`.
+///
+/// `saved` is the number of the newest snapshot.
 pub(crate) fn run(
     journal: &Journal<Input>,
-    (mut saved, mut book): (Seq, Book),
+    (applied, mut book): (Seq, Book),
+    mut saved: Seq,
     every: u64,
 ) -> Result {
-    let mut entries = journal.read_after(saved)?.name("snapshots");
-    let mut tried = saved;
+    let mut entries = journal.read_after(applied)?.name("snapshots");
+    let mut tried = saved.min(applied);
     while let Some(entry) = entries.recv()? {
         book.apply(entry, |_, _| {});
         if entries.position().get() - tried.get() >= every {
