@@ -16,14 +16,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use crossbeam_utils::CachePadded;
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::files::{Folder, Head, Time};
-use super::stats::ReaderStats;
+use super::stats::{ReaderStats, SLOW, WARNING_INTERVAL};
 use crate::Seq;
+use crate::base::log;
+use crate::engine::now;
 
 /// A segment has a further mark after so many bytes. A new reader counts at most that much, and one block.
 const MARK_BYTES: u64 = 4 << 20;
@@ -64,6 +66,8 @@ struct State {
     limits: BTreeMap<u64, u64>,
     ticks_requested: u64,
     is_close_requested: bool,
+    /// When the writer has last warned of a hold.
+    warned_at: Option<Instant>,
 }
 
 /// A reader, as the statistics and the writer see it.
@@ -85,8 +89,8 @@ struct Origin {
     estimate: u64,
 }
 
-/// What a reader publishes for each entry. All accesses are relaxed: statistics may be a moment old, and the lock orders
-/// the stores before the look of a writer that waits.
+/// What a reader publishes for each entry. All accesses are relaxed: statistics may be a moment old, and the lock
+/// orders the stores before the look of a writer that waits.
 #[derive(Default)]
 struct Applied {
     seq: AtomicU64,
@@ -148,9 +152,11 @@ impl Backlogs {
     ) -> Backlog {
         let (origin, next_time) = self.find_origin(folder, after);
         let next_time = next_time.unwrap_or(now);
-        let applied = Arc::<CachePadded<Applied>>::default();
-        applied.seq.store(after.get(), Relaxed);
-        applied.next_time.store(Time::from(next_time).into(), Relaxed);
+        let applied = Arc::new(CachePadded::new(Applied {
+            seq: after.get().into(),
+            count: 0.into(),
+            next_time: AtomicU64::new(Time::from(next_time).into()),
+        }));
 
         let mut state = self.state.lock();
         state.last_id += 1;
@@ -187,13 +193,16 @@ impl Backlogs {
         let state = self.state.lock();
         let report = |(&id, reader): (&u64, &Registered)| {
             let records_behind = reader.records_behind(state.end.map_or(0, |end| end.records));
+            // Relaxed: the values may not fit together while the reader goes on.
             let next_time = Time::from(reader.applied.next_time.load(Relaxed));
+            let applied = Seq::new(reader.applied.seq.load(Relaxed));
             let age = now.duration_since(next_time.into()).unwrap_or_default();
             ReaderStats {
                 id,
                 name: reader.name.clone(),
-                applied: Seq::new(reader.applied.seq.load(Relaxed)),
+                applied,
                 records_behind,
+                backlog_limit: state.limits.get(&id).copied(),
                 time_behind: if records_behind == 0 { Duration::ZERO } else { age },
             }
         };
@@ -208,9 +217,15 @@ impl Backlogs {
     /// Waits until the [allowance](Self::allowance) is not 0, and returns it.
     pub(super) fn wait_for_allowance(&self, records: u64, ticks: u64) -> u64 {
         let mut state = self.state.lock();
+        let mut is_long = false;
         loop {
             match state.allowance(records, ticks) {
-                0 => self.hold.wait(&mut state),
+                0 if is_long => self.hold.wait(&mut state),
+                0 if self.hold.wait_for(&mut state, SLOW).timed_out() => {
+                    is_long = true;
+                    warn_of_hold(&mut state, records);
+                }
+                0 => {}
                 allowance => return allowance,
             }
         }
@@ -235,13 +250,39 @@ impl Backlogs {
 
 impl State {
     fn allowance(&self, records: u64, ticks: u64) -> u64 {
-        if self.is_close_requested || self.ticks_requested > ticks {
-            return u64::MAX;
+        match self.strictest(records) {
+            Some((allowance, _)) if !self.is_close_requested => {
+                // One at a time, so that the hold is back right behind the tick.
+                allowance.max((self.ticks_requested > ticks).into())
+            }
+            _ => u64::MAX,
         }
+    }
+
+    /// Returns the lowest count of further records that a limit allows, and the id of its reader.
+    fn strictest(&self, records: u64) -> Option<(u64, u64)> {
         let of_reader = |(id, limit): (&u64, &u64)| {
-            limit.saturating_add(1).saturating_sub(self.readers[id].records_behind(records))
+            (limit.saturating_add(1).saturating_sub(self.readers[id].records_behind(records)), *id)
         };
-        self.limits.iter().map(of_reader).min().unwrap_or(u64::MAX)
+        self.limits.iter().map(of_reader).min()
+    }
+}
+
+/// Names the reader for which the writer waits. To the senders, a hold looks like a slow disk.
+#[cold]
+fn warn_of_hold(state: &mut MutexGuard<'_, State>, records: u64) {
+    let Some((0, id)) = state.strictest(records) else { return };
+    if state.warned_at.is_none_or(|at| now() - at >= WARNING_INTERVAL) {
+        state.warned_at = Some(now());
+        let (name, limit) =
+            (state.readers[&id].name.clone().unwrap_or_default(), state.limits[&id]);
+        MutexGuard::unlocked(state, || {
+            let name = name.escape_debug();
+            log!(
+                WARN, reader = id, name = name, limit = limit;
+                "the journal waits for a reader that is too far behind"
+            );
+        });
     }
 }
 

@@ -207,7 +207,7 @@ impl<T: Send + 'static> Builder<T> {
     /// | `mainspring-files` | runs one call of `save_async`, `prune_async` or `close_async` |
     /// | `mainspring-mirror`, `mainspring-lease` | follow a stream, and keep its lease; set these on the `Stream` |
     ///
-    /// If the closure panics, the thread still does its work.
+    /// Linux's tools show the first 15 bytes of a name. If the closure panics, the thread still does its work.
     pub fn on_thread_start(mut self, start: impl Fn() + Send + Sync + 'static) -> Self {
         self.folder.thread_start = Some(Arc::new(start));
         self

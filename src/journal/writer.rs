@@ -166,12 +166,13 @@ impl<T: Send + 'static> Writer<T> {
             let waits = !self.block.has_records() && self.settings.poll.is_none();
             let take = |seq, input| self.take(seq, &input);
             let taken = if waits {
-                inputs.recv_batch(max, take).map_err(TryRecvError::from)
+                // A reader can set a limit during the wait. So this takes only enough to tell a single message.
+                inputs.recv_batch(max.min(2), take).map_err(TryRecvError::from)
             } else {
                 inputs.try_recv_batch(max, take)
             };
             // The batch has looked for a second message, and the sender of this one may be waiting for the disk.
-            let is_single = waits && taken == Ok(1);
+            let is_single = waits && max > 1 && taken == Ok(1);
             match taken {
                 Ok(_) => {}
                 Err(TryRecvError::Notice) => match inputs.try_recv_event() {

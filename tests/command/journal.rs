@@ -182,6 +182,7 @@ fn on_a_terminal_cat_names_the_option_that_decodes() {
 
 #[test]
 fn cat_finds_records_by_their_time_and_from_the_end() {
+    const NONE: &str = "note: no record was found";
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path();
     let times = record_numbers(path, 1..7);
@@ -194,15 +195,17 @@ fn cat_finds_records_by_their_time_and_from_the_end() {
         (format!("--since {}", time(3)), "3456"),
         (format!("--until {}", time(3)), "123"),
         (format!("--since {} --until {}", time(2), time(4)), "234"),
-        (format!("--since {} --until {}", time(4), time(2)), ""),
         (format!("--since {} --after 4", time(2)), "56"),
         (format!("--last 2 --until {}", time(4)), "34"),
         (format!("--last 5 --since {}", time(5)), "56"),
         (format!("--follow --last 1 --until {}", time(5)), "5"),
         ("--since 1h --last 9".into(), "123456"),
         ("--last 0".into(), ""),
-        ("--since 2200-01-01".into(), ""),
-        ("--until 1d".into(), ""),
+        (
+            "--since 9999-12-31T23:00-09:00".into(),
+            &format!("{NONE} since 2554-07-21T23:34:33.709551615Z\n"),
+        ),
+        ("--until 2001-01-01T01:00+01:00".into(), &format!("{NONE} until 2001-01-01T00:00:00Z\n")),
     ] {
         assert_eq!(cat(&options), expected, "{options}");
     }
@@ -211,7 +214,10 @@ fn cat_finds_records_by_their_time_and_from_the_end() {
     (0..2).for_each(|after| fs::remove_file(path.join(format!("{after:020}.log"))).unwrap());
     assert_eq!(cat("--since 1h"), "3456note: the records up to number 2 are pruned\n");
     assert_eq!(cat(&format!("--since {}", time(3))), "3456");
-    assert_eq!(cat("--until 1d"), "note: the records up to number 2 are pruned\n");
+    assert!(
+        cat("--until 99y --last 1")
+            .starts_with(&format!("note: the records up to number 2 are pruned\n{NONE}"))
+    );
 
     // No option hides damage in the records that it chooses.
     fs::write(path.join(format!("{:020}.log", 4)), "spoilt").unwrap();

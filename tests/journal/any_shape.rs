@@ -37,8 +37,8 @@ fn take_shape(input: &mut &[u8]) -> Value {
 
 /// Checks one input: a shape, and the message behind it.
 pub(crate) fn check_bytes(mut input: &[u8]) -> Result<(), ShapeError> {
-    Shape::parse(input).map(|shape| shape.to_json(input));
-    let shape = Shape::parse(take_shape(&mut input).to_string().as_bytes()).unwrap();
+    Shape::from_stored(input).map(|shape| shape.to_json(input));
+    let shape = Shape::from_stored(take_shape(&mut input).to_string().as_bytes()).unwrap();
     let json = shape.to_json(input)?;
     assert!(json.len() <= (64 << 10) + 256 * input.len() && !json.contains('\n'));
     serde_json::from_str::<IgnoredAny>(&json).unwrap();
@@ -72,7 +72,7 @@ fn a_shape_without_an_end_is_refused() {
         (json!([{"sequence": 1}, unit]), &huge),
         (doubling.chain([unit.clone()]).collect(), &[]),
     ] {
-        let shape = Shape::parse(json!({"root": 0, "types": types}).to_string().as_bytes());
+        let shape = Shape::from_stored(json!({"root": 0, "types": types}).to_string().as_bytes());
         assert_eq!(shape.unwrap().to_json(message), Err(ShapeError::TooLarge), "{types}");
     }
 }

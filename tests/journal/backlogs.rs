@@ -106,9 +106,8 @@ fn a_recovery_is_estimated_without_a_scan_and_ends_at_exactly_zero() {
     let builder = disk.folder().open(SCHEMA, Raw).unwrap().segment_bytes(1 << 20);
     let mut running = Running::start(builder).unwrap();
     for index in 0..RECORDS {
-        // The first records, which are the sample, have no holes between them.
         leave_hole(&running.engine, if index == RECORDS / 2 { 50_000 } else { 0 });
-        running.sender.send(vec![7; 1000]).unwrap();
+        running.sender.send(vec![7; 4000]).unwrap();
     }
     drop(running);
 
@@ -118,7 +117,7 @@ fn a_recovery_is_estimated_without_a_scan_and_ends_at_exactly_zero() {
     disk.state().bytes_read = 0;
     let mut reader = running.journal.read_after(Seq::ZERO).unwrap();
     let (estimate, age) = lag(&running.journal);
-    assert!(disk.state().bytes_read < 600_000 && age == 5);
+    assert!(disk.state().bytes_read < 4_000_000 && age == 5);
     assert!(estimate.abs_diff(RECORDS) < RECORDS / 10, "{estimate}");
 
     let counts = Vec::from_iter((0..RECORDS + 3).map(|_| {
@@ -126,6 +125,19 @@ fn a_recovery_is_estimated_without_a_scan_and_ends_at_exactly_zero() {
         behind(&running.journal)[0]
     }));
     assert!(counts.is_sorted_by(|a, b| a >= b) && counts.ends_with(&[3, 2, 1, 0]));
+}
+
+#[test]
+fn an_estimate_does_not_go_by_the_first_records_alone() {
+    let disk = Simulated::default();
+    let mut running = Running::start(disk.folder().open(SCHEMA, Raw).unwrap()).unwrap();
+    (0..4000).for_each(|index| {
+        running.sender.send(vec![7; if index < 100 { 2000 } else { 100 }]).unwrap()
+    });
+    drop(running);
+    let running = Running::on(&disk);
+    let _reader = running.journal.read_after(Seq::ZERO).unwrap();
+    assert!((3000..=4000).contains(&lag(&running.journal).0), "{:?}", lag(&running.journal));
 }
 
 #[test]
@@ -145,12 +157,13 @@ fn the_metrics_name_each_reader() {
     let mut running = Running::on(&Simulated::default());
     let _first = running.journal.read_after(Seq::ZERO).unwrap().name("the \"matcher\"");
     running.store_all(1..=2);
-    let _second = running.journal.read_after(Seq::new(1)).unwrap();
+    let _second = running.journal.read_after(Seq::new(1)).unwrap().limit_backlog(9).unwrap();
     let text = running.journal.stats().to_open_metrics();
     for line in [
         r#"reader_records_behind{id="1",name="the \"matcher\""} 2"#,
         r#"reader_records_behind{id="2"} 1"#,
         r#"reader_applied{id="2"} 1"#,
+        r#"reader_backlog_limit{id="2"} 9"#,
         r#"reader_behind_seconds{id="2"} "#,
     ] {
         assert!(text.contains(&format!("\nmainspring_journal_{line}")), "{text}");
@@ -158,8 +171,8 @@ fn the_metrics_name_each_reader() {
 }
 
 /// Returns a journal whose reader has a limit of 2, and holds the writer back from 5 further messages.
-fn held() -> (Running, Reader<Vec<u8>>) {
-    let mut running = Running::on(&Simulated::default());
+fn held(disk: &Simulated) -> (Running, Reader<Vec<u8>>) {
+    let mut running = Running::on(disk);
     let reader = running.journal.read_after(Seq::ZERO).unwrap().limit_backlog(2).unwrap();
     running.store_all(1..=3);
     (4..=8).for_each(|index| _ = running.sender.send_stamped(message(index)).unwrap());
@@ -176,7 +189,7 @@ fn assert_stays_at(running: &Running, last: u64) {
 
 #[test]
 fn above_its_limit_a_reader_holds_the_writer_back_until_it_applies_or_is_dropped() {
-    let (running, mut reader) = held();
+    let (running, mut reader) = held(&Simulated::default());
     reader.recv().unwrap();
     assert_stays_at(&running, 3);
     reader.recv().unwrap();
@@ -196,16 +209,21 @@ fn above_its_limit_a_reader_holds_the_writer_back_until_it_applies_or_is_dropped
 
 #[test]
 fn a_tick_lifts_the_hold_until_it_is_recorded_and_a_close_for_good() {
-    let (mut running, mut reader) = held();
-    let mut other = running.journal.read_after(Seq::new(3)).unwrap();
-    while other.recv_by(Some(UNIX_EPOCH)).unwrap().unwrap().record != Record::Tick {
-        // The first call has asked for the tick.
-        running.journal.wait_for_timeout(Seq::new(9), LONG).unwrap();
-    }
+    let disk = Simulated::default();
+    let (mut running, mut reader) = held(&disk);
+    let mut other = running.journal.read_after(Seq::new(3)).unwrap().into_async().unwrap();
+    // While the writer is in the sync of one further record, the tick and a later message wait in their lanes.
+    disk.stall(true);
+    (0..2).for_each(|_| _ = reader.recv().unwrap());
+    disk.wait_for_stalled_sync();
+    assert!(other.recv_by(Some(UNIX_EPOCH)).now_or_never().is_none());
+    running.engine.clock().wait_for(Seq::new(9)).unwrap();
     running.sender.send_stamped(message(10)).unwrap();
+    disk.stall(false);
     assert_stays_at(&running, 9);
+    assert_eq!(running.journal.stats().syncs, 5);
     assert_eq!(running.journal.close().unwrap().get(), 10);
-    assert_eq!(drain(&mut reader).0.len(), 10);
+    assert_eq!(drain(&mut reader).0[6].record, Record::Tick);
 }
 
 #[test]
@@ -218,6 +236,17 @@ fn the_inputs_learn_what_is_stored_although_the_writer_is_held() {
     let _reader = journal.read_after(Seq::ZERO).unwrap().limit_backlog(0).unwrap();
     let stored = sender.send_stamped(message(1)).unwrap();
     progress.wait_handled_timeout(stored, LONG).unwrap();
+}
+
+#[test]
+fn a_limit_holds_although_the_writer_was_waiting_before_it_was_set() {
+    for _ in 0..20 {
+        let mut running = Running::on(&Simulated::default());
+        let seq = running.store(message(1)).unwrap();
+        let _reader = running.journal.read_after(seq).unwrap().limit_backlog(1).unwrap();
+        running.sender.send_batch((2..=9).map(message)).unwrap();
+        assert_eq!(running.journal.wait_for(Seq::new(3)).unwrap().get(), 3);
+    }
 }
 
 #[test]

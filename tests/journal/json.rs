@@ -61,7 +61,10 @@ impl Type {
     /// Adds the type to a layout, as `docs/wire.md` has it. Returns its index.
     fn describe(&self, types: &mut Vec<serde_json::Value>) -> usize {
         let mut members = |all: &mut dyn Iterator<Item = &Self>, has_names: bool| {
-            let member = |(it, name): (&Self, _)| json!({"names": Vec::from_iter(has_names.then_some(name)), "type": it.describe(types)});
+            let member = |(it, name): (&Self, _)| {
+                let names = Vec::from_iter(has_names.then_some(name));
+                json!({"names": names, "type": it.describe(types)})
+            };
             Vec::from_iter(all.zip(NAMES).map(member))
         };
         let unit = Self::Tuple(Vec::new());
@@ -156,7 +159,8 @@ fn generated_types_and_values_are_decoded_as_serde_json_writes_them() {
         let (made_up, mut types) = (Type::random(&mut Rng::with_seed(seed), 4), Vec::new());
         let root = made_up.describe(&mut types);
         let shape =
-            Shape::parse(json!({"root": root, "types": types}).to_string().as_bytes()).unwrap();
+            Shape::from_stored(json!({"root": root, "types": types}).to_string().as_bytes())
+                .unwrap();
         for value in (0..5).map(|index| Value(&made_up, seed << 8 | index)) {
             let mut bytes = postcard::to_stdvec(&value).unwrap();
             assert_eq!(shape.to_json(&bytes), Ok(serde_json::to_string(&value).unwrap()), "{seed}");

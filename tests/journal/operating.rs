@@ -11,7 +11,7 @@ use crate::support::{Running, SCHEMA, message};
 
 #[cfg(all(feature = "tracing", feature = "openmetrics"))]
 #[test]
-fn a_slow_sync_is_in_the_histogram_and_gets_one_warning_for_many() {
+fn slow_syncs_are_in_the_histogram_and_get_warnings_and_so_does_a_hold() {
     use std::time::Duration;
 
     use tracing::{Event, Level, Metadata, Subscriber, span};
@@ -31,7 +31,7 @@ fn a_slow_sync_is_in_the_histogram_and_gets_one_warning_for_many() {
             event.record(&mut |field: &tracing::field::Field, value: &dyn std::fmt::Debug| {
                 text += &format!("{field}={value:?} ");
             });
-            if text.contains("last=76543210") {
+            if text.contains("last=76543210") || text.contains("name=stuck matcher") {
                 self.0.send(text).unwrap();
             }
         }
@@ -73,6 +73,13 @@ fn a_slow_sync_is_in_the_histogram_and_gets_one_warning_for_many() {
     for sample in buckets.iter().chain(&["_count 3".into()]) {
         assert!(text.contains(&format!("\n{name}{sample}\n")), "{text}");
     }
+
+    let mut running = Running::on(&Simulated::default());
+    let reader = running.journal.read_after(Seq::ZERO).unwrap().name("stuck matcher");
+    let _reader = reader.limit_backlog(0).unwrap();
+    running.store_all([1]);
+    let warning = warnings.recv_timeout(crate::support::LONG).unwrap();
+    assert!(warning.contains("waits for a reader") && warning.ends_with("limit=0 "), "{warning}");
 }
 
 #[test]

@@ -41,7 +41,7 @@ type Result<T = ()> = std::result::Result<T, ShapeError>;
 impl Shape {
     /// Reads the text that a journal stores.
     #[doc(hidden)] // for tests
-    pub fn parse(text: &[u8]) -> Option<Self> {
+    pub fn from_stored(text: &[u8]) -> Option<Self> {
         serde_json::from_slice(text).ok().map(Self)
     }
 
@@ -55,7 +55,7 @@ impl Shape {
     /// | a newtype, or a tuple or array of one element | the element alone |
     /// | a struct, tuple or array without elements | `null`; as the data of a variant, only the variant's name |
     /// | a map with other keys than text | an object, with each key's JSON as a text: `{"7":…}`, `{"[1,2]":…}` |
-    /// | a field or variant with aliases | the first of its names in the alphabet |
+    /// | a field or variant with several names | of the names that it is read by, the first in the alphabet |
     /// | a type with a compact form for binary formats | that form: an address is `{"V4":[[127,0,0,1],80]}` |
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::value_parser;
 use mainspring::Seq;
@@ -58,7 +58,9 @@ pub(super) struct Args {
 }
 
 fn when(text: &str) -> Result<SystemTime, &'static str> {
-    point_in_time(text, SystemTime::now())
+    // Only these times can be stored, and printed.
+    let last = UNIX_EPOCH + Duration::from_nanos(u64::MAX);
+    Ok(point_in_time(text, SystemTime::now())?.clamp(UNIX_EPOCH, last))
 }
 
 const AFTER_HELP: &str = "\
@@ -70,8 +72,8 @@ Examples:
   mainspring journal cat book --decode --since 15m --json | jq 'select(.value.Order)'
 
 WHEN is a time in RFC 3339, with a space or a T, or a duration before now, such as 15m, 2h or 7d.
-A time without a zone is in UTC, as the printed times are; write your own as in 10:30+01:00. A date
-alone means the beginning of that day.
+A time without a zone is in UTC, as the printed times are; '2026-12-31 10:30+01:00' has a zone. A time
+is one instant: a date alone means the beginning of that day, also for --until.
 
 With --json, an object has `seq`, `time`, and one of `value` (JSON), `text`, `base64`, `tick` and
 `gap`. A message that --decode cannot decode is printed as without it, with one note for each cause.
@@ -92,24 +94,24 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
 
 /// Returns the number from which --last counts back. A writer may add further records before the reader is open.
 fn find_end(args: &Args) -> Result<Seq, Error> {
-    Ok(match (args.last, args.until) {
-        (None, _) => Seq::MAX,
-        (Some(_), None) => journal::seq_before_last(&args.folder, 0, Seq::MAX)?,
+    let found = match (args.last, args.until) {
+        (None, _) => Ok(Seq::MAX),
+        (Some(_), None) => journal::seq_before_last(&args.folder, 0, Seq::MAX),
         (Some(_), Some(until)) => {
-            journal::seq_before(&args.folder, until + Duration::from_nanos(1))?
+            journal::seq_before(&args.folder, until + Duration::from_nanos(1))
         }
-    })
+    };
+    zero_if_pruned(found)
 }
 
 /// Opens a reader at the latest place that an option names. Only --after demands records that are pruned.
 fn open(args: &Args, up_to: Seq) -> Result<Reader<Vec<u8>>, Error> {
     let mut after = Seq::new(args.after.unwrap_or(0));
-    match args.since.map(|since| journal::seq_before(&args.folder, since)) {
-        None | Some(Err(journal::Error::Pruned { .. })) => {}
-        Some(found) => after = after.max(found?),
+    if let Some(since) = args.since {
+        after = after.max(zero_if_pruned(journal::seq_before(&args.folder, since))?);
     }
     if let Some(count) = args.last {
-        after = after.max(journal::seq_before_last(&args.folder, count, up_to)?);
+        after = after.max(zero_if_pruned(journal::seq_before_last(&args.folder, count, up_to))?);
     }
 
     let wanted = after;
@@ -125,6 +127,14 @@ fn open(args: &Args, up_to: Seq) -> Result<Reader<Vec<u8>>, Error> {
     }
 }
 
+/// A place that is pruned lies in front of all records that are left.
+fn zero_if_pruned(found: Result<Seq, journal::Error>) -> Result<Seq, Error> {
+    match found {
+        Err(journal::Error::Pruned { .. }) => Ok(Seq::ZERO),
+        found => Ok(found?),
+    }
+}
+
 fn print_all(
     reader: &mut Reader<Vec<u8>>,
     args: &Args,
@@ -135,6 +145,7 @@ fn print_all(
     let escapes = Escapes::of_stdout(args.json);
     let mut decoder = Decoder::new(args.decode);
     let up_to = if args.follow { Seq::MAX } else { up_to };
+    let mut has_found = false;
     while reader.position() < up_to
         && let Some(mut entry) = next(reader, args.follow, out)?
         && args.until.is_none_or(|until| entry.time <= until)
@@ -143,6 +154,7 @@ fn print_all(
         if args.since.is_some_and(|since| entry.time < since) {
             continue;
         }
+        has_found = true;
         line.clear();
         let (mut form, mut escapes) = (Form::of(reader.schema()), escapes);
         if form == Form::Postcard && decoder.decode(&mut entry, reader, out)? {
@@ -166,6 +178,15 @@ fn print_all(
         }
         line.push(b'\n');
         out.write_all(&escapes.apply(&line)).map_err(Error::Output)?;
+    }
+
+    // The user may have meant another zone, or a whole second.
+    if !has_found && (args.since.is_some() || args.until.is_some()) {
+        let [since, until] = [("since", args.since), ("until", args.until)].map(|(word, time)| {
+            let time = time.map(|time| humantime::format_rfc3339(time));
+            time.map(|time| format!(" {word} {time}")).unwrap_or_default()
+        });
+        say(format_args!("note: no record was found{since}{until}"));
     }
     Ok(())
 }

@@ -206,7 +206,7 @@ pub enum Error {
         /// The cause.
         reason: StreamRefusal,
     },
-    /// The reader cannot hold the writer back, since it is not from [`Journal::read_after`](super::Journal::read_after).
+    /// Only a reader from [`Journal::read_after`](super::Journal::read_after) can hold the writer back.
     NoWriter,
 }
 

@@ -23,6 +23,7 @@
 //! | `framed`, `shapes` | files that are written whole; the types that have written the records |
 //! | `segment` | reading the blocks of one segment |
 //! | `cursor` | reading the records of all segments, up to the head |
+//! | `shape_in_use` | the shape of a cursor's records |
 //! | `watch` | the head, for readers without a writer |
 //! | `search` | finding a time or the last messages; counting records |
 //! | `upstream` | the stream that gets each change first, as the files see it |
@@ -43,6 +44,7 @@ pub(super) mod mirrored;
 mod recovery;
 mod search;
 mod segment;
+mod shape_in_use;
 mod shapes;
 mod snapshots;
 mod tools;
@@ -59,7 +61,8 @@ pub(super) use folder::{Lock, POLL};
 pub(super) use format::{BlockBuffer, Head, Id, Time};
 pub(super) use recovery::Recovered;
 pub use search::{seq_before, seq_before_last};
-pub(super) use shapes::{MessageType, ShapeInUse};
+pub(super) use shape_in_use::ShapeInUse;
+pub(super) use shapes::MessageType;
 pub use snapshots::{latest_snapshot, prune, snapshot_at};
 pub use tools::{Copied, Cut, Repair, Report, SegmentReport, check, copy, cut};
 #[cfg(feature = "jetstream")]

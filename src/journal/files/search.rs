@@ -14,9 +14,10 @@ use crate::Seq;
 use crate::journal::entry::Record;
 use crate::journal::error::{Error, Result};
 
-/// An estimate of records reads so many of them, or so many bytes of their messages.
-const SAMPLE_RECORDS: u64 = 4096;
-const SAMPLE_BYTES: usize = 256 << 10;
+/// An estimate of records takes so many samples. Each has so many records, or so many bytes of their messages.
+const SAMPLES: u64 = 4;
+const SAMPLE_RECORDS: u64 = 2048;
+const SAMPLE_BYTES: usize = 64 << 10;
 /// A search from the end begins with a stretch of at least so many numbers, and doubles it.
 const FIRST_STRETCH: u64 = 1024;
 
@@ -177,32 +178,53 @@ impl Folder {
         }
     }
 
-    /// Estimates the records from a number to a head, by the size of the first ones. Also returns the first one's time.
+    /// Estimates the records from a number to a later head, by samples. Also returns the time of the first one.
     pub(in crate::journal) fn estimate_records(
         &self,
         after: Seq,
         head: &Head,
     ) -> Result<(u64, Option<SystemTime>)> {
-        let mut cursor = Cursor::open(self.clone(), None, after)?;
-        let time = cursor.skim(head)?.map(|first| first.time);
-        let start = cursor.place();
+        let names = self.list()?.segments;
+        let step = (head.last.get() - after.get()).div_ceil(SAMPLES);
 
-        let (mut records, mut message_bytes) = (0, 0);
+        // From the last stretch to the first. Each begins behind a record, and ends with the first one of the next.
+        let (mut records, mut end, mut time) = (1, *head, None);
+        for start in (0..SAMPLES).rev().map(|index| after.get().saturating_add(index * step)) {
+            let mut cursor = Cursor::open(self.clone(), None, Seq::new(start))?;
+            time = cursor.skim(head)?.map(|first| first.time);
+            if time.is_some() {
+                let first = cursor.place();
+                records += self.estimate_stretch(cursor, &end, head, &names)?;
+                end = first;
+            }
+        }
+        Ok((records, time))
+    }
+
+    /// Estimates the records from a cursor to `end`, by the size of the first ones.
+    fn estimate_stretch(
+        &self,
+        mut cursor: Cursor,
+        end: &Head,
+        head: &Head,
+        names: &[Seq],
+    ) -> Result<u64> {
+        let (start, mut records, mut message_bytes) = (cursor.place(), 0, 0);
         while records < SAMPLE_RECORDS && message_bytes < SAMPLE_BYTES {
-            let Some(entry) = cursor.skim(head)? else { return Ok((1 + records, time)) };
+            if cursor.returned() >= end.last {
+                return Ok(records);
+            }
             records += 1;
-            if let Record::Message(bytes) = entry.record {
+            if let Some(Record::Message(bytes)) = cursor.skim(head)?.map(|entry| entry.record) {
                 message_bytes += bytes.len();
             }
         }
 
-        let names = self.list()?.segments;
-        let end = cursor.place();
-        let sample_bytes = self.bytes_between(&start, &end, &names)?.max(1);
-        let rest_bytes = self.bytes_between(&end, head, &names)?;
+        let reached = cursor.place();
+        let sample_bytes = self.bytes_between(&start, &reached, names)?.max(1);
+        let rest_bytes = self.bytes_between(&reached, end, names)?;
         let rest = u128::from(rest_bytes) * u128::from(records) / u128::from(sample_bytes);
-        let seqs_left = head.last.get() - end.last.get();
-        Ok((1 + records + rest.min(seqs_left.into()) as u64, time))
+        Ok(records + rest.min((end.last.get() - reached.last.get()).into()) as u64)
     }
 
     fn bytes_between(&self, start: &Head, end: &Head, names: &[Seq]) -> Result<u64> {

@@ -23,9 +23,9 @@ pub fn latest_snapshot(folder: impl AsRef<Path>) -> Result<Option<(Seq, Vec<u8>)
 
 /// Returns the newest snapshot with a number up to `seq`, and that number. Returns none if there is no such snapshot.
 ///
-/// To get the state as of `seq`, load it, and apply the entries from its number up to `seq`. Without a snapshot, begin at
-/// 0, which fails if the journal is pruned. [`seq_before`](super::seq_before) finds the number for a time. The call
-/// takes no lock, so another process can make it.
+/// To get the state as of `seq`, load it, and apply the entries from its number up to `seq`. Without a snapshot, begin
+/// at 0. So in a pruned journal, the earliest state is that of the oldest snapshot. [`seq_before`](super::seq_before)
+/// finds the number for a time. The call takes no lock, so another process can make it.
 ///
 /// # Errors
 ///

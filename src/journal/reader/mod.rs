@@ -157,8 +157,9 @@ impl<T: 'static> Reader<T> {
     /// is dropped, or when an [`AsyncReader`] returns an error. With several limits, the journal keeps to each.
     ///
     /// A [tick](Self::recv_by) or a [close](super::Journal::close) lifts the hold until it is recorded, with all that
-    /// was sent before it. `save`, `prune` and the lease of a stream never wait for the hold. A journal whose senders
-    /// are all dropped does not count as closed: it ends when the reader has let it take their messages.
+    /// was sent before it. That also holds for the ticks of other readers, so let those call [`recv`](Self::recv).
+    /// `save`, `prune` and the lease of a stream never wait for the hold. The close of the engine does not lift it, and
+    /// neither does the drop of all senders: the journal then ends when the reader has let it take their messages.
     ///
     /// A [skipping member](crate::Group::subscribe_skipping) or a skipping topic does not make its senders wait. As an
     /// input, it loses messages during the hold, and the journal records [gaps](Record::Gap).

@@ -5,15 +5,20 @@ use std::fmt;
 use super::{ReaderStats, Stats};
 use crate::engine::open_metrics::{END, Family, Labels, Value, counter, gauge, histogram, seconds};
 
-type ReaderMetric = (Family, fn(&ReaderStats) -> Value);
+type ReaderMetric = (Family, fn(&ReaderStats) -> Option<Value>);
 
-const READER_METRICS: [ReaderMetric; 3] = [
-    (gauge("journal_reader_applied", "The last applied number."), |it| it.applied.get().into()),
+const READER_METRICS: [ReaderMetric; 4] = [
+    (gauge("journal_reader_applied", "The last applied number."), |it| {
+        Some(it.applied.get().into())
+    }),
     (gauge("journal_reader_records_behind", "Records that are not applied."), |it| {
-        it.records_behind.into()
+        Some(it.records_behind.into())
     }),
     (seconds("journal_reader_behind_seconds", "Age of the oldest of them."), |it| {
-        it.time_behind.into()
+        Some(it.time_behind.into())
+    }),
+    (gauge("journal_reader_backlog_limit", "Above this, the journal takes no input."), |it| {
+        it.backlog_limit.map(Value::from)
     }),
 ];
 
@@ -30,6 +35,7 @@ impl Stats {
     /// | `sync_duration_seconds` | a histogram of that time, for each block |
     /// | `reader_records_behind`, `reader_behind_seconds` | the backlog of each [reader](ReaderStats), and its age |
     /// | `reader_applied` | the number up to which each reader has applied all entries |
+    /// | `reader_backlog_limit` | the limit of a reader that can hold the writer back |
     /// | `failed` | 1 after an error |
     /// | `clock_lead_seconds` | how far the journal's time is ahead of the system's clock |
     /// | `role` | 0 for a writer, 1 for a [standby](crate::manual::standby), 2 for a mirror |
@@ -90,8 +96,9 @@ impl Stats {
             .write(text, buckets.chain(totals))?;
 
         for (family, value_of) in READER_METRICS {
-            let samples = self.readers.iter().map(|it| (Labels::of(it.id, &it.name), value_of(it)));
-            family.write(text, samples)?;
+            let samples =
+                self.readers.iter().map(|it| Some((Labels::of(it.id, &it.name), value_of(it)?)));
+            family.write(text, samples.flatten())?;
         }
         Ok(())
     }

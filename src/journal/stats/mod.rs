@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Seq;
 
-pub(super) use slow_syncs::{SlowSyncs, Synced};
+pub(super) use slow_syncs::{SLOW, SlowSyncs, Synced, WARNING_INTERVAL};
 
 /// What a process does with its journal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +89,8 @@ pub struct ReaderStats {
     pub records_behind: u64,
     /// The age of the oldest of these records, or zero. At a mirror, it includes the difference of the two clocks.
     pub time_behind: Duration,
+    /// The reader's [limit](super::Reader::limit_backlog). While it is further behind, the journal takes no input.
+    pub backlog_limit: Option<u64>,
 }
 
 impl Stats {

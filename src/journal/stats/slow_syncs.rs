@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use crate::Seq;
 use crate::base::log;
 
-/// A block that takes so long gets a warning. The engine warns of a sender that waits for the same time.
-const SLOW: Duration = Duration::from_millis(100);
-/// Within this time after a warning, slow blocks are only counted. The next warning names the slowest.
-const INTERVAL: Duration = Duration::from_secs(10);
+/// A block or a hold that takes so long gets a warning. The engine warns of a sender that waits for the same time.
+pub(in crate::journal) const SLOW: Duration = Duration::from_millis(100);
+/// The least time between two warnings of one kind.
+pub(in crate::journal) const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Blocks that were written and synced together.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -21,7 +21,7 @@ pub(in crate::journal) struct Synced {
     pub(in crate::journal) took: Duration,
 }
 
-/// The slow syncs that no warning has reported yet. A drop reports them.
+/// The slow syncs that no warning has reported yet. The next one counts them, and names the slowest. So does a drop.
 #[derive(Default)]
 pub(in crate::journal) struct SlowSyncs {
     slowest: Option<Synced>,
@@ -37,7 +37,7 @@ impl SlowSyncs {
             self.count += 1;
             self.slowest = self.slowest.filter(|it| it.took > synced.took).or(Some(synced));
         }
-        if self.count > 0 && self.warned_at.is_none_or(|at| now - at >= INTERVAL) {
+        if self.count > 0 && self.warned_at.is_none_or(|at| now - at >= WARNING_INTERVAL) {
             self.warned_at = Some(now);
             self.warn();
         }
@@ -64,14 +64,15 @@ impl Drop for SlowSyncs {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
 
     use super::{SlowSyncs, Synced};
     use crate::Seq;
+    use crate::engine::now;
 
     #[test]
     fn slow_syncs_within_the_interval_wait_for_one_warning() {
-        let (mut slow, start) = (SlowSyncs::default(), Instant::now());
+        let (mut slow, start) = (SlowSyncs::default(), now());
         let mut note = |second: u64, millis| {
             let (after, last) = (Seq::new(second), Seq::new(second + 1));
             let synced = Synced { after, last, bytes: 1, took: Duration::from_millis(millis) };

@@ -12,6 +12,9 @@
 //!   fill 5: order 81 at 99
 //!   fills: 5 so far              the further ones come as they happen
 //! ```
+//!
+//! So a client sends `fills` first on each connection, and counts only these lines. The line `order 81 filled at 99`
+//! tells of the same fill, but only a client that is connected at that moment.
 
 use std::mem::take;
 use std::pin::pin;
@@ -35,7 +38,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const LINE_BYTES_MAX: u64 = 100;
 /// So many lines can share one write.
 const LINES_PER_WRITE: usize = 1024;
-const USAGE: &str = "say: [ID] buy PRICE SECONDS, [ID] sell PRICE SECONDS, [ID] cancel ORDER, book, orders, or fills NUMBER";
+const USAGE: &str = "say: [ID] buy PRICE SECONDS, [ID] sell PRICE SECONDS, [ID] cancel ORDER, \
+                     book, orders, or fills NUMBER";
 
 #[derive(Clone)]
 pub(crate) struct Gateway {

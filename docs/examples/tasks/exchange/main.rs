@@ -36,6 +36,7 @@ mod snapshots;
 #[cfg(feature = "jetstream")]
 mod standby;
 
+use std::io::Write;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::process::{Command, ExitCode, Stdio};
@@ -53,7 +54,7 @@ use tokio::task::spawn_blocking;
 
 use book::{Book, Input, Line, SCHEMA};
 use gateway::Gateway;
-use options::{Mode, Options};
+use options::{Mode, Options, USAGE};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -64,6 +65,7 @@ const LINES_PER_REQUEST: usize = 4;
 
 fn main() -> ExitCode {
     let result = Options::parse(env::args().skip(1)).and_then(|options| match &options.mode {
+        Mode::Help => Ok(writeln!(io::stdout(), "{USAGE}")?),
         Mode::Serve => run(&options),
         Mode::Follow => follow(&options),
         Mode::ShowAt(time) => show_at(&options, *time),

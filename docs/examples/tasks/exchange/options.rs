@@ -4,10 +4,10 @@ use std::time::SystemTime;
 
 use super::Result;
 
-const USAGE: &str = "\
+pub(crate) const USAGE: &str = "\
 usage: exchange [FOLDER] [OPTION]...    the folder is target/exchange by default
   --no-traders                 start without the two made-up clients
-  --at TIME                    only print the book as it was at a time in UTC, such as '2026-12-31 10:31:00'
+  --at TIME                    only print the book as it was just before a time in UTC: '2026-12-31 10:31:00'
   --backlog N                  slow the clients when the matcher is so many entries behind [4096]
   --snapshot-every N           entries between two snapshots [1000000]
   --segment-bytes N            the size of the journal's files [67108864]
@@ -18,6 +18,7 @@ with the feature jetstream:
   --stream URL --listen ADDRESS    stand by, and then serve";
 
 pub(crate) enum Mode {
+    Help,
     Serve,
     Follow,
     ShowAt(SystemTime),
@@ -77,6 +78,7 @@ impl Options {
             "--failover" => self.mode = Mode::Failover,
             #[cfg(feature = "jetstream")]
             "--servers" => self.mode = Mode::Servers,
+            "--help" | "-h" => self.mode = Mode::Help,
             _ => return Err("there is no such option".into()),
         }
         Ok(())

@@ -75,7 +75,7 @@ pub trait Disk: Send + Sync {
 
 /// Notifications of the writes to one file. Any of them can be missing.
 pub trait Writes: Send + Sync {
-    /// Pauses for `limit`, or until the file was written since the last call. False, at once, if this no longer works.
+    /// Pauses for `limit`, or until the file was written since the last call. False if this no longer works.
     fn wait(&mut self, limit: Duration) -> bool;
 }
 

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 use std::path::Path;
+use std::process;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{process, thread};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -34,6 +34,8 @@ struct State {
     /// By their watch descriptors.
     files: BTreeMap<i32, Watched>,
     is_polled: bool,
+    /// A sandbox has refused a call. The readers then only poll their files.
+    has_failed: bool,
 }
 
 #[derive(Default)]
@@ -56,7 +58,7 @@ impl Subscription {
     /// None if the system refuses an instance or a watch.
     pub(super) fn to(file: &Path) -> Option<Self> {
         let notifier = Notifier::of_process()?;
-        let mut state = notifier.state.lock();
+        let mut state = Some(notifier.state.lock()).filter(|state| !state.has_failed)?;
         let watch = inotify::add_watch(&notifier.instance, file, WatchFlags::MODIFY).ok()?;
         let file = state.files.entry(watch).or_default();
         file.subscriptions += 1;
@@ -71,7 +73,8 @@ impl Writes for Subscription {
         }
         let deadline = now() + limit;
         let mut state = self.notifier.state.lock();
-        while state.files[&self.watch].writes == self.seen && now() < deadline {
+        while state.files[&self.watch].writes == self.seen && now() < deadline && !state.has_failed
+        {
             if state.is_polled {
                 let waiters = state.files[&self.watch].waiters.clone();
                 waiters.wait_until(&mut state, deadline);
@@ -84,7 +87,7 @@ impl Writes for Subscription {
         if !state.is_polled {
             state.files.values().find(|file| file.waiters.notify_one());
         }
-        true
+        !state.has_failed
     }
 }
 
@@ -125,10 +128,7 @@ impl Notifier {
         let polled = MutexGuard::unlocked(state, || poll(&mut instance, timeout.as_ref()));
         let read =
             polled.and_then(|ready| if ready > 0 { self.read_events(state) } else { Ok(()) });
-        if read.is_err_and(|error| !matches!(error, Errno::INTR | Errno::AGAIN)) {
-            // A sandbox may refuse these calls. That must not turn the wait into a spin.
-            MutexGuard::unlocked(state, || thread::sleep(limit));
-        }
+        state.has_failed = read.is_err_and(|error| !matches!(error, Errno::INTR | Errno::AGAIN));
         state.is_polled = false;
     }
 
