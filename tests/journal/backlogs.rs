@@ -132,7 +132,7 @@ fn an_estimate_does_not_go_by_the_first_records_alone() {
     let disk = Simulated::default();
     let mut running = Running::start(disk.folder().open(SCHEMA, Raw).unwrap()).unwrap();
     (0..4000).for_each(|index| {
-        running.sender.send(vec![7; if index < 100 { 2000 } else { 100 }]).unwrap()
+        running.sender.send(vec![7; if index < 100 { 2000 } else { 100 }]).unwrap();
     });
     drop(running);
     let running = Running::on(&disk);
