@@ -107,7 +107,8 @@ impl Book {
 
     /// Returns the lines for a client that has seen its fills up to this number.
     pub(crate) fn fills_after(&self, client: &str, seen: u64) -> Vec<String> {
-        self.fills.get(client).unwrap_or(&Fills::default()).lines_after(seen)
+        let none = Fills::default();
+        self.fills.get(client).unwrap_or(&none).lines_after(seen)
     }
 
     /// Applies an entry. `tell` gets a client's name and a line for it.
