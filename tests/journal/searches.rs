@@ -42,7 +42,7 @@ fn a_search_finds_what_a_reading_of_everything_finds() {
     let mut rng = fastrand::Rng::with_seed(1);
     // Many small segments; segments that are halved; blocks that are larger than a read.
     for (blocks, len_max, segment_bytes) in
-        [(40, 9, 150), (40, 12_000, 1 << 20), (4, 150_000, 1 << 20)]
+        [(40, 9, 150), (150, 3000, 1 << 20), (4, 150_000, 1 << 20)]
     {
         let disk = varied(&mut rng, blocks, len_max, segment_bytes);
         let (folder, entries) = (disk.folder(), read_after(&disk, 0).unwrap());
@@ -68,15 +68,17 @@ fn a_search_finds_what_a_reading_of_everything_finds() {
 
 #[test]
 fn a_search_in_a_large_segment_reads_a_small_part_of_it() {
-    let disk = varied(&mut fastrand::Rng::with_seed(2), 400, 20_000, 1 << 30);
+    let disk = varied(&mut fastrand::Rng::with_seed(2), 1500, 3000, 1 << 30);
     let entries = read_after(&disk, 0).unwrap();
     let wanted = &entries[entries.len() - 9];
     disk.state().bytes_read = 0;
+    let calls = disk.state().calls.len();
     let after = disk.folder().seq_before(wanted.time).unwrap();
     let first = disk.folder().reader(SCHEMA, Raw, after).unwrap().recv().unwrap().unwrap();
     let size = disk.files()[&segment(0)].len();
     let read = disk.state().bytes_read;
     assert!(first.time == wanted.time && read < size / 3, "{read} of {size}");
+    assert!(disk.state().calls.len() - calls < 300);
 }
 
 #[test]

@@ -12,8 +12,10 @@ use crate::journal::error::{Error, Result};
 const READ_BYTES: usize = 128 << 10;
 /// The first read of a header, and of the end of a segment.
 const GLANCE_BYTES: usize = 256;
-/// The search for the last block goes from header to header if that takes about so many reads at most.
+/// A search goes from header to header if that takes about so many reads at most.
 const HOPS_MAX: u64 = 64;
+/// What a search reads at an offset, to find a header there.
+const PROBE_BYTES: usize = 16 << 10;
 
 /// The end of a block, or of a segment's header.
 #[derive(Clone, Copy, Debug)]
@@ -231,28 +233,38 @@ impl Segment {
 
     /// Moves close to the end of the blocks that are `in_front`. It checks only the headers that it meets.
     ///
-    /// Large blocks are few, so it goes from header to header. Among small ones, it halves the distance.
+    /// Large blocks are few, so it goes from header to header. Among many small ones, it halves the distance.
     pub(super) fn leap(&mut self, limit: u64, in_front: impl Fn(&BlockHeader) -> bool) -> Result {
-        let limit = limit.min(self.file().size()?);
-        let mut end = limit;
+        let is_passed = |block: &KnownBlock| in_front(&block.header) && block.end().offset <= limit;
+        let (mut end, mut small_blocks) = (limit.min(self.file().size()?), 0);
         while end.saturating_sub(self.position.offset) > READ_BYTES as u64 {
             let offset = self.position.offset;
-            let (start, found) = match self.header_at(offset)? {
-                Some(header) if header.block_len() > READ_BYTES => {
-                    (offset, Some(KnownBlock { offset, header }))
-                }
-                _ => {
-                    let middle = offset.midpoint(end);
-                    let bytes = self.window.load(middle, READ_BYTES, limit)?;
-                    (middle, blocks_in(&self.window.buffer[bytes], middle, self.seed).next())
-                }
-            };
-            match found.filter(|it| in_front(&it.header) && it.end().offset <= limit) {
-                Some(block) => self.move_behind(block),
-                None => end = start,
+            let next = self.header_at(offset)?.map(|header| KnownBlock { offset, header });
+            let Some(block) = next.filter(is_passed) else { break };
+            self.move_behind(block);
+
+            small_blocks =
+                if block.header.block_len() < PROBE_BYTES { small_blocks + 1 } else { 0 };
+            if small_blocks == HOPS_MAX {
+                (end, small_blocks) = (self.halve(end, is_passed)?, 0);
             }
         }
         Ok(())
+    }
+
+    /// Moves towards `end`, up to a large block or one that is not passed. Returns where the search can end by now.
+    fn halve(&mut self, mut end: u64, is_passed: impl Fn(&KnownBlock) -> bool) -> Result<u64> {
+        let (mut bound, mut bytes) = (end, vec![0; PROBE_BYTES]);
+        while bound.saturating_sub(self.position.offset) > PROBE_BYTES as u64 {
+            let middle = self.position.offset.midpoint(bound);
+            let len = self.file().read(middle, &mut bytes)?;
+            match blocks_in(&bytes[..len], middle, self.seed).next() {
+                Some(block) if is_passed(&block) => self.move_behind(block),
+                Some(block) => (bound, end) = (middle, end.min(block.offset)),
+                None => bound = middle,
+            }
+        }
+        Ok(end)
     }
 
     /// Moves from a bad block behind the next good header, if that is `in_front`.
