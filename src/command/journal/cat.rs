@@ -183,8 +183,8 @@ fn print_all(
     // The user may have meant another zone, or a whole second.
     if !has_found && (args.since.is_some() || args.until.is_some()) {
         let [since, until] = [("since", args.since), ("until", args.until)].map(|(word, time)| {
-            let time = time.map(|time| humantime::format_rfc3339(time));
-            time.map(|time| format!(" {word} {time}")).unwrap_or_default()
+            let shown = time.map(humantime::format_rfc3339);
+            shown.map(|time| format!(" {word} {time}")).unwrap_or_default()
         });
         say(format_args!("note: no record was found{since}{until}"));
     }

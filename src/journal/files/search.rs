@@ -14,7 +14,7 @@ use crate::Seq;
 use crate::journal::entry::Record;
 use crate::journal::error::{Error, Result};
 
-/// An estimate of records takes so many samples. Each has so many records, or so many bytes of their messages.
+/// An estimate of records takes up to so many samples. Each has so many records, or so many bytes of messages.
 const SAMPLES: u64 = 4;
 const SAMPLE_RECORDS: u64 = 2048;
 const SAMPLE_BYTES: usize = 64 << 10;
@@ -55,6 +55,12 @@ pub fn seq_before(folder: impl AsRef<Path>, time: SystemTime) -> Result<Seq> {
 /// during the call.
 pub fn seq_before_last(folder: impl AsRef<Path>, count: u64, up_to: Seq) -> Result<Seq> {
     Folder::at(folder.as_ref())?.seq_before_last(count, up_to)
+}
+
+/// A count of records, if all have the size of a sample, and if all have its distance between numbers.
+struct Estimate {
+    by_bytes: u64,
+    by_seqs: u64,
 }
 
 impl Folder {
@@ -185,34 +191,41 @@ impl Folder {
         head: &Head,
     ) -> Result<(u64, Option<SystemTime>)> {
         let names = self.list()?.segments;
-        let step = (head.last.get() - after.get()).div_ceil(SAMPLES);
+        let mut front = Cursor::open(self.clone(), None, after)?;
+        let time = front.skim(head)?.map(|first| first.time);
+
+        // If the sizes and the numbers give about the same count, the further records are most likely like the first.
+        let whole = self.estimate_stretch(front, head, head, &names)?;
+        if whole.by_bytes.abs_diff(whole.by_seqs) <= whole.by_bytes / 4 {
+            return Ok((1 + whole.by_bytes, time));
+        }
 
         // From the last stretch to the first. Each begins behind a record, and ends with the first one of the next.
-        let (mut records, mut end, mut time) = (1, *head, None);
+        let step = (head.last.get() - after.get()).div_ceil(SAMPLES);
+        let (mut records, mut end) = (1, *head);
         for start in (0..SAMPLES).rev().map(|index| after.get().saturating_add(index * step)) {
             let mut cursor = Cursor::open(self.clone(), None, Seq::new(start))?;
-            time = cursor.skim(head)?.map(|first| first.time);
-            if time.is_some() {
+            if cursor.skim(head)?.is_some() {
                 let first = cursor.place();
-                records += self.estimate_stretch(cursor, &end, head, &names)?;
+                records += self.estimate_stretch(cursor, &end, head, &names)?.by_bytes;
                 end = first;
             }
         }
         Ok((records, time))
     }
 
-    /// Estimates the records from a cursor to `end`, by the size of the first ones.
+    /// Estimates the records from a cursor to `end`, by the first ones.
     fn estimate_stretch(
         &self,
         mut cursor: Cursor,
         end: &Head,
         head: &Head,
         names: &[Seq],
-    ) -> Result<u64> {
+    ) -> Result<Estimate> {
         let (start, mut records, mut message_bytes) = (cursor.place(), 0, 0);
         while records < SAMPLE_RECORDS && message_bytes < SAMPLE_BYTES {
             if cursor.returned() >= end.last {
-                return Ok(records);
+                return Ok(Estimate { by_bytes: records, by_seqs: records });
             }
             records += 1;
             if let Some(Record::Message(bytes)) = cursor.skim(head)?.map(|entry| entry.record) {
@@ -221,10 +234,16 @@ impl Folder {
         }
 
         let reached = cursor.place();
-        let sample_bytes = self.bytes_between(&start, &reached, names)?.max(1);
-        let rest_bytes = self.bytes_between(&reached, end, names)?;
-        let rest = u128::from(rest_bytes) * u128::from(records) / u128::from(sample_bytes);
-        Ok(records + rest.min((end.last.get() - reached.last.get()).into()) as u64)
+        let seqs_left = end.last.get() - reached.last.get();
+        let extend = |sampled: u64, left: u64| {
+            let rest = u128::from(left) * u128::from(records) / u128::from(sampled.max(1));
+            records + rest.min(seqs_left.into()) as u64
+        };
+        let sampled_bytes = self.bytes_between(&start, &reached, names)?;
+        Ok(Estimate {
+            by_bytes: extend(sampled_bytes, self.bytes_between(&reached, end, names)?),
+            by_seqs: extend(reached.last.get() - start.last.get(), seqs_left),
+        })
     }
 
     fn bytes_between(&self, start: &Head, end: &Head, names: &[Seq]) -> Result<u64> {
