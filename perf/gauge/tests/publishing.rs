@@ -24,6 +24,7 @@ impl Repository {
             "busy-calls",
             "cores",
             "chat-server",
+            "exchange",
             "ablation",
             "latency",
             "bytes",
