@@ -140,7 +140,8 @@ impl<T> Journal<T> {
 
     /// Stores a snapshot: the program's state after it has applied all entries up to `seq`.
     ///
-    /// [`latest_snapshot`](super::latest_snapshot) returns it. The call also works after the journal has ended.
+    /// [`latest_snapshot`](super::latest_snapshot) returns it. The call also works after the journal has ended. In a
+    /// stream, a save with the number and the bytes of the newest snapshot stores nothing.
     ///
     /// # Blocking
     ///

@@ -34,11 +34,24 @@ impl Certificates {
     }
 
     /// Adds authorities or self-signed certificates, as PEM.
+    #[cfg_attr(
+        not(any(feature = "sp", feature = "websocket")),
+        expect(dead_code, reason = "streams trust bundles")
+    )]
     pub(crate) fn trust(&mut self, authorities: &[u8]) -> Result<(), String> {
         for certificate in read(authorities)? {
             self.roots_mut().add(certificate.clone()).map_err(bad("authority"))?;
             self.trusted.push(certificate);
         }
+        Ok(())
+    }
+
+    /// Adds those authorities or self-signed certificates of a PEM bundle that this side can use.
+    #[cfg(all(feature = "jetstream", unix))]
+    pub(crate) fn trust_usable(&mut self, bundle: &[u8]) -> Result<(), String> {
+        let certificates = read(bundle)?;
+        self.roots_mut().add_parsable_certificates(certificates.iter().cloned());
+        self.trusted.extend(certificates);
         Ok(())
     }
 
@@ -75,6 +88,10 @@ impl Certificates {
     }
 
     /// None without an identity. With trusted authorities, each client needs a certificate.
+    #[cfg_attr(
+        not(any(feature = "sp", feature = "websocket")),
+        expect(dead_code, reason = "streams have no server")
+    )]
     pub(crate) fn server(&self) -> io::Result<Option<Arc<ServerConfig>>> {
         let Some(identity) = self.identity.clone() else { return Ok(None) };
         let provider = Arc::new(provider());

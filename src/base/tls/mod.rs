@@ -6,16 +6,16 @@
 //! | `certificates` | the settings of TLS over TCP |
 //! | `failure` | the words for a connection that fails |
 
-#[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
+#[cfg(any(feature = "websocket", all(any(feature = "jetstream", feature = "sp"), unix)))]
 mod certificates;
-#[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
+#[cfg(any(feature = "websocket", all(any(feature = "jetstream", feature = "sp"), unix)))]
 mod failure;
-#[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
+#[cfg(any(feature = "websocket", all(any(feature = "jetstream", feature = "sp"), unix)))]
 mod verifier;
 
-#[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
+#[cfg(any(feature = "websocket", all(any(feature = "jetstream", feature = "sp"), unix)))]
 pub(crate) use certificates::Certificates;
-#[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
+#[cfg(any(feature = "websocket", all(any(feature = "jetstream", feature = "sp"), unix)))]
 pub(crate) use failure::explain_failure;
 
 use rustls::crypto::CryptoProvider;

@@ -53,7 +53,7 @@ pub(super) struct Args {
     #[arg(long = "stream", value_name = "URL", help_heading = "Stream")]
     url: Option<String>,
 
-    /// The name that `status` shows for this writer [default: the id of the process]
+    /// The name that `status` shows for this writer [default: the id of the process, and its host]
     #[arg(long, requires = "url", help_heading = "Stream")]
     name: Option<String>,
 
@@ -129,8 +129,7 @@ fn take_over(args: &Args, url: &str, signals: &StopSignals) -> Result<Builder<Ve
         check_schema(reader.schema())?;
     }
 
-    mirror
-        .stand_by(&args.name.clone().unwrap_or_else(|| format!("process {}", std::process::id())));
+    mirror.stand_by(&args.name.clone().unwrap_or_else(Mirror::default_name));
     if !args.quiet {
         say(format_args!("standing by, at number {last}"));
     }

@@ -9,7 +9,7 @@ use super::Error;
 use super::output::byte_progress;
 use super::stream::{StreamArgs, URL_HELP};
 use crate::command::terminal::say;
-use crate::command::values::number;
+use crate::command::values::{number, size_within};
 
 /// Create a stream of NATS JetStream, and upload a closed journal into it, for mirrors and standbys.
 ///
@@ -28,6 +28,10 @@ pub(super) struct Args {
     #[arg(long, value_name = "N", default_value = "3", value_parser = number(1_u8..=5))]
     replicas: u8,
 
+    /// Limit the stream to this size on each server; some accounts demand that [default: no limit]
+    #[arg(long, value_name = "SIZE", value_parser = size_within(1, 1 << 62))]
+    max_bytes: Option<u64>,
+
     /// Show only errors
     #[arg(short, long)]
     quiet: bool,
@@ -45,12 +49,20 @@ Exit status: 0 if the stream has the whole journal, 1 if it exists already or af
 error, and 2 for wrong usage. After an interruption, run it again.";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {
-    let stream = args.stream.at(&args.url)?;
+    let mut stream = args.stream.at(&args.url)?;
+    if let Some(bytes) = args.max_bytes {
+        stream = stream.max_bytes(bytes);
+    }
     let mut bar = (!args.quiet).then(byte_progress);
     let progress = move |done, total| bar.iter_mut().for_each(|show| show(done, total));
     match stream.create_with_progress(&args.folder, args.replicas, progress)? {
         _ if args.quiet => {}
-        Seq::ZERO => say(format_args!("created: {stream}, with an empty journal")),
+        Seq::ZERO => say(format_args!(
+            "created: {stream}, with an empty journal\n\
+             warning: {:?} has no records, so none was uploaded. If you meant another folder, delete \
+             this stream with the tools of NATS before a service writes to it",
+            args.folder
+        )),
         last => say(format_args!("created: {stream}; the last number is {last}")),
     }
     Ok(())

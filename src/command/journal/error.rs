@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::io::{self, ErrorKind};
-use std::path::PathBuf;
 
 use mainspring::Seq;
 use mainspring::journal::{self, RECORD_BYTES_MAX, Repair, Schema, StreamRefusal};
@@ -31,7 +30,8 @@ pub(crate) enum Error {
     NotCut(journal::Error),
     /// `copy` cannot continue the journal that its target has, for this reason.
     OtherCopy(&'static str),
-    PasswordFile(PathBuf, io::Error),
+    /// The file of this option is unreadable. Its name is not shown, since it may be the secret itself.
+    SecretFile(&'static str, io::Error),
     /// `status` has found so many faults, and has printed them.
     Unhealthy(usize),
 }
@@ -77,12 +77,13 @@ impl fmt::Display for Error {
                 write!(
                     f,
                     "{error}. The URL has the user, as in nats://USER@HOST/NAME, and --password-file or \
-                 MAINSPRING_NATS_PASSWORD the password"
+                     MAINSPRING_NATS_PASSWORD the password. The other logins are --token-file, --nkey-file and \
+                     --credentials-file"
                 )
             }
             Self::Journal(error) => error.fmt(f),
-            Self::PasswordFile(file, error) => {
-                write!(f, "cannot read the password in {file:?}: {error}")
+            Self::SecretFile(option, error) => {
+                write!(f, "cannot read the file of {option}: {error}")
             }
             Self::Unhealthy(faults) => write!(f, "the stream is not healthy; faults: {faults}"),
             Self::OtherSchema(found) => {

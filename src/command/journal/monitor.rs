@@ -1,19 +1,49 @@
-//! Reads a server's settings from its monitoring address. A client's connection does not show them.
+//! Reads a server's settings and its room from its monitoring address. A client's connection does not show them.
 
+use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
+use indicatif::HumanBytes;
 use serde_json::Value;
 
 use crate::command::values;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: usize = 1 << 20;
+/// The largest message of a journal, with what a server stores beside it.
+const MESSAGE_BYTES_MAX: u64 = 513 << 10;
 
 pub(super) struct Settings {
     pub(super) name: String,
     pub(super) syncs_always: bool,
+    /// None if JetStream is off.
+    pub(super) storage: Option<Storage>,
+}
+
+/// The bytes of a server or of a stream, and their limit.
+#[derive(Clone, Copy)]
+pub(super) struct Storage {
+    pub(super) used: u64,
+    pub(super) max: u64,
+}
+
+impl Storage {
+    pub(super) fn room(self) -> u64 {
+        self.max.saturating_sub(self.used)
+    }
+
+    /// Whether a large message would find no room. Under a small limit, a quarter of it counts as enough.
+    pub(super) fn is_full(self) -> bool {
+        self.room() <= MESSAGE_BYTES_MAX.min(self.max / 4)
+    }
+}
+
+impl fmt::Display for Storage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", HumanBytes(self.room()), HumanBytes(self.max))
+    }
 }
 
 /// Parses `HOST:PORT` or `http://HOST:PORT`.
@@ -56,8 +86,11 @@ fn settings_in(answer: &[u8]) -> Option<Settings> {
     let head = httparse::Response::new(&mut headers).parse(answer).ok()?;
     let httparse::Status::Complete(head_len) = head else { return None };
     let page: Value = serde_json::from_slice(&answer[head_len..]).ok()?;
+    let (config, stats) = (&page["jetstream"]["config"], &page["jetstream"]["stats"]);
+    let storage = stats["storage"].as_u64().zip(config["max_storage"].as_u64());
     Some(Settings {
         name: page["server_name"].as_str()?.into(),
-        syncs_always: page["jetstream"]["config"]["sync_always"] == true,
+        syncs_always: config["sync_always"] == true,
+        storage: storage.map(|(used, max)| Storage { used, max }),
     })
 }

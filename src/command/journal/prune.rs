@@ -11,9 +11,10 @@ use super::Error;
 use super::output::name_of;
 use crate::command::values::number;
 
-/// Delete the segments and older snapshots that the newest snapshot covers. The writer has to be stopped.
+/// Delete the segments and older snapshots that the newest snapshot covers. The writer or mirror has to be stopped.
 ///
-/// It checks that snapshot first. It writes nothing, so it works on a full disk. The last segment stays.
+/// It checks that snapshot first. It writes nothing, so it works on a full disk. The last segment stays. In the
+/// copy of a stream, it frees only that folder.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {

@@ -21,7 +21,8 @@ use crate::command::terminal::say;
 use crate::command::values::time;
 
 const PASSWORD_VARIABLE: &str = "MAINSPRING_NATS_PASSWORD";
-const PASSWORD_FILE_MAX: u64 = 64 << 10;
+const TOKEN_VARIABLE: &str = "MAINSPRING_NATS_TOKEN";
+const SECRET_FILE_MAX: u64 = 64 << 10;
 /// How often the progress is shown.
 const LOOK: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 /// After so long with failed requests and no message, the user is told.
@@ -38,9 +39,37 @@ pub(super) struct StreamArgs {
     #[arg(long, value_name = "FILE", requires = "url")]
     password_file: Option<PathBuf>,
 
+    /// File whose first line is the token to log in with. The variable MAINSPRING_NATS_TOKEN can have the token itself
+    #[arg(long, value_name = "FILE", requires = "url")]
+    token_file: Option<PathBuf>,
+
+    /// File with the seed of the NKey to log in with
+    #[arg(long, value_name = "FILE", requires = "url", conflicts_with = "credentials_file")]
+    nkey_file: Option<PathBuf>,
+
+    /// The .creds file to log in with: a user's JWT and its seed
+    #[arg(long, value_name = "FILE", requires = "url", visible_alias = "creds")]
+    credentials_file: Option<PathBuf>,
+
     /// Require TLS, and trust the certificates of this PEM file [default for tls://: those of the system]
     #[arg(long, value_name = "FILE", requires = "url")]
     root_certificate: Option<PathBuf>,
+
+    /// Require TLS, and show the servers the certificate chain of this PEM file
+    #[arg(long, value_name = "FILE", requires_all = ["url", "client_key"])]
+    client_certificate: Option<PathBuf>,
+
+    /// PEM file with the key of that certificate
+    #[arg(long, value_name = "FILE", requires = "client_certificate")]
+    client_key: Option<PathBuf>,
+
+    /// Require TLS, and begin it before the server's first line, for servers with `handshake_first`
+    #[arg(long, requires = "url")]
+    tls_first: bool,
+
+    /// The JetStream domain of the stream's servers, if the URL leads to a leaf node
+    #[arg(long, value_name = "NAME", requires = "url")]
+    domain: Option<String>,
 
     /// Give up when the servers have not answered for so long [default: 60s; for status 5s]
     #[arg(long, value_name = "TIME", value_parser = time, requires = "url")]
@@ -50,15 +79,33 @@ pub(super) struct StreamArgs {
 impl StreamArgs {
     pub(super) fn at(&self, url: &str) -> Result<Stream, Error> {
         let mut stream = Stream::at(url)?;
-        if let Some(file) = &self.password_file {
-            stream = stream.password(
-                first_line(file).map_err(|error| Error::PasswordFile(file.clone(), error))?,
-            );
-        } else if let Some(password) = env::var_os(PASSWORD_VARIABLE).filter(|it| !it.is_empty()) {
-            stream = stream.password(password.to_string_lossy());
+        if let Some(password) =
+            secret(self.password_file.as_deref(), "--password-file", PASSWORD_VARIABLE)?
+        {
+            stream = stream.password(password);
         }
+        if let Some(token) = secret(self.token_file.as_deref(), "--token-file", TOKEN_VARIABLE)? {
+            stream = stream.token(token);
+        }
+        if let Some(file) = &self.nkey_file {
+            stream = stream.nkey_file(file);
+        }
+        if let Some(file) = &self.credentials_file {
+            stream = stream.credentials_file(file);
+        }
+
         if let Some(file) = &self.root_certificate {
             stream = stream.root_certificate(file);
+        }
+        if let (Some(chain), Some(key)) = (&self.client_certificate, &self.client_key) {
+            stream = stream.client_certificate(chain, key);
+        }
+        if self.tls_first {
+            stream = stream.tls_first();
+        }
+
+        if let Some(domain) = &self.domain {
+            stream = stream.domain(domain);
         }
         if let Some(patience) = self.patience {
             stream = stream.patience(patience);
@@ -67,10 +114,24 @@ impl StreamArgs {
     }
 }
 
+/// Reads a secret from the file of an option, or else from a variable. Other users can see a process's arguments.
+fn secret(
+    file: Option<&Path>,
+    option: &'static str,
+    variable: &str,
+) -> Result<Option<String>, Error> {
+    match file {
+        Some(file) => first_line(file).map(Some).map_err(|error| Error::SecretFile(option, error)),
+        None => Ok(env::var_os(variable)
+            .filter(|it| !it.is_empty())
+            .map(|it| it.to_string_lossy().into())),
+    }
+}
+
 /// A byte order mark tells the encoding.
 fn first_line(file: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
-    File::open(file)?.take(PASSWORD_FILE_MAX).read_to_end(&mut bytes)?;
+    File::open(file)?.take(SECRET_FILE_MAX).read_to_end(&mut bytes)?;
     let text = encoding_rs::UTF_8.decode(&bytes).0;
     let line = text.split(['\r', '\n']).next().filter(|line| !line.is_empty());
     line.map(str::to_owned).ok_or_else(|| io::Error::other("its first line is empty"))

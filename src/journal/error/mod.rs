@@ -191,10 +191,10 @@ pub enum Error {
     Unreachable {
         /// The stream's URL, without user and password.
         stream: Arc<str>,
-        /// Why the last attempt has failed.
+        /// Why the last attempt has failed, and what to check.
         cause: String,
     },
-    /// The folder is a copy of a stream, so only a mirror or the stream's writer may change it.
+    /// The folder is a copy of a stream, so only a mirror or the stream's writer may change its records.
     Mirrored {
         /// The folder.
         folder: PathBuf,
@@ -341,14 +341,13 @@ impl fmt::Display for Error {
             Self::Fenced => {
                 f.write_str("another process has taken over the journal; start again as a standby")
             }
-            Self::Unreachable { stream, cause } => write!(
-                f,
-                "cannot reach the stream {stream}: {cause}; check that a majority of its servers runs"
-            ),
+            Self::Unreachable { stream, cause } => {
+                write!(f, "cannot reach the stream {stream}: {cause}")
+            }
             Self::Mirrored { folder } => write!(
                 f,
                 "{folder:?} is a copy of a stream, and changes only through that: let the stream's \
-                 writer append or prune, and replace a damaged copy with a new mirror"
+                 writer append, and replace a damaged copy with a new mirror"
             ),
             Self::NoWriter => f.write_str(
                 "only a reader from `Journal::read_after` can limit its backlog: the writer of any \

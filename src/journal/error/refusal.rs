@@ -25,14 +25,19 @@ pub enum StreamRefusal {
     Setting(String),
     /// A server has this version, which is older than 2.15.
     OldServer(String),
-    /// The servers refuse the user or the password.
+    /// The servers refuse the user or the password, or demand a login where none is given.
     Login,
+    /// The servers refuse a token, an NKey, a credentials file or a client certificate's user, or such a file is
+    /// unusable. The text names the remedy.
+    Credentials(String),
     /// The user lacks a permission. The text is the server's.
     Permission(String),
-    /// TLS has failed, for this cause.
+    /// TLS has failed. The text names the cause and the remedy.
     Tls(String),
     /// This folder has another journal than the stream.
     ForeignFolder(PathBuf),
+    /// The stream was created with an empty journal, and this folder has the records of another one.
+    CreatedEmpty(PathBuf),
     /// This folder was never a copy of the stream, and ends in the part that is pruned. So it cannot be compared.
     OldFolder(PathBuf),
     /// A message has this version of the format, which this release does not know.
@@ -46,8 +51,8 @@ impl fmt::Display for StreamRefusal {
                 write!(f, "its URL {fault}; write it as nats://HOST[:PORT][,HOST[:PORT]...]/NAME")
             }
             Self::Missing => f.write_str(
-                "it does not exist; check its name, or create it from the newest folder with \
-                 `mainspring journal create`",
+                "it does not exist; check its name, account and domain, or create it from the newest \
+                 folder with `mainspring journal create`",
             ),
             Self::Recreated => f.write_str("it was deleted and created anew; start this process again"),
             Self::Exists => f.write_str(
@@ -68,20 +73,26 @@ impl fmt::Display for StreamRefusal {
             Self::OldServer(version) => {
                 write!(f, "a server has version {version}; upgrade nats-server to 2.15 or later")
             }
-            Self::Login => {
-                f.write_str("the servers refuse the login; give the right user and password")
-            }
+            Self::Login => f.write_str(
+                "the servers refuse the login; give the right user and password, or the token, NKey or \
+                 credentials file that they demand",
+            ),
+            Self::Credentials(fault) => f.write_str(fault),
             Self::Permission(cause) => {
                 write!(f, "the user lacks a permission ({cause}); grant it on the servers")
             }
-            Self::Tls(cause) => write!(
+            Self::Tls(cause) => write!(f, "TLS has failed: {cause}"),
+            Self::ForeignFolder(folder) => write!(
                 f,
-                "TLS has failed ({cause}); check the root certificate that you give, and the \
-                 scheme and hosts of the URL"
+                "{folder:?} has another journal; check the URL and the folder. To go on with that \
+                 folder's records, create a stream from it. To follow this stream, choose another folder"
             ),
-            Self::ForeignFolder(folder) => {
-                write!(f, "{folder:?} has another journal; mirror the stream into an empty folder")
-            }
+            Self::CreatedEmpty(folder) => write!(
+                f,
+                "it was created with an empty journal, and so lacks the records of {folder:?}. Keep \
+                 that folder, and run `mainspring journal create` on it: with another name for the \
+                 stream, or after you have deleted this stream with the tools of NATS"
+            ),
             Self::OldFolder(folder) => write!(
                 f,
                 "{folder:?} ends before the stream begins; mirror the stream into an empty folder"

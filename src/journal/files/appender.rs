@@ -101,7 +101,8 @@ impl Appender {
         self.end.time
     }
 
-    /// Writes a block, and syncs it. Begins a new segment first if this one has reached `segment_bytes`.
+    /// Writes a block, and syncs it. Begins a new segment first if this one has reached `segment_bytes`, or if the
+    /// upstream wants one.
     ///
     /// `synced` is called before the last checks, so the call can still fail after it.
     pub(in crate::journal) fn append(
@@ -111,7 +112,10 @@ impl Appender {
         segment_bytes: u64,
         synced: impl Fn(),
     ) -> Result {
-        if self.end.offset >= segment_bytes && self.has_records() {
+        if self.has_records()
+            && (self.end.offset >= segment_bytes
+                || self.upstream.as_deref().map_or(Ok(false), Upstream::wants_segment)?)
+        {
             self.roll()?;
         }
 
@@ -210,6 +214,13 @@ impl Appender {
         write_shapes: impl Fn() -> Result,
     ) -> Result {
         self.check_segment(self.end.offset, [self.witness; 2])?;
+        if self.size > self.end.offset {
+            // Only the last segment may end in zeros.
+            self.file.truncate(self.end.offset)?;
+            self.file.sync()?;
+            self.size = self.end.offset;
+        }
+
         let Position { last, time, .. } = self.end;
         let header = SegmentHeader { id: self.header.id, after: last, time, schema };
         let file = prepare_segment(&self.folder, &header)?;

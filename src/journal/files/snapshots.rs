@@ -37,17 +37,18 @@ pub fn snapshot_at(folder: impl AsRef<Path>, seq: Seq) -> Result<Option<(Seq, Ve
 /// Deletes what a snapshot covers, in a journal without a writer. Returns the deleted files, each with its size.
 ///
 /// The call deletes what [`Journal::prune`](super::super::Journal::prune) does, by default up to the newest snapshot,
-/// and the files whose creation was not finished. It writes nothing, so it works on a full disk.
+/// and the files whose creation was not finished. It writes nothing, so it works on a full disk. In the copy of a stream,
+/// it frees only that folder.
 ///
 /// # Errors
 ///
-/// [`NoJournal`](Error::NoJournal), or [`InUse`](Error::InUse) while a writer runs. [`Unsaved`](Error::Unsaved) if
-/// there is no snapshot, or `up_to` is above the newest one, and [`DamagedSnapshot`](Error::DamagedSnapshot). An error
-/// of the disk. [`Mirrored`](Error::Mirrored) for the copy of a stream.
+/// [`NoJournal`](Error::NoJournal), or [`InUse`](Error::InUse) while a writer or a mirror runs.
+/// [`Unsaved`](Error::Unsaved) if there is no snapshot, or `up_to` is above the newest one, and
+/// [`DamagedSnapshot`](Error::DamagedSnapshot). An error of the disk.
 pub fn prune(folder: impl AsRef<Path>, up_to: Option<Seq>) -> Result<Vec<(PathBuf, u64)>> {
     let folder = Folder::at(folder.as_ref())?;
     folder.list_journal()?;
-    let _lock = folder.lock_plain()?;
+    let _lock = folder.lock_alone()?;
     let (listing, last) = (folder.list()?, folder.open_last_segment()?.header);
     let newest = listing.snapshots.last().copied();
     let mut names = match up_to.or(newest) {
@@ -93,6 +94,15 @@ impl Folder {
         Ok(self.list()?.snapshots.last() >= Some(&seq))
     }
 
+    /// Returns the size of the newest snapshot, if its number is above this one.
+    #[cfg(feature = "jetstream")]
+    pub(in crate::journal) fn snapshot_bytes_after(&self, seq: Seq) -> Result<Option<u64>> {
+        let Some(newest) = self.list()?.snapshots.pop().filter(|it| *it > seq) else {
+            return Ok(None);
+        };
+        self.open_file(&snapshot_name(newest))?.map(|file| file.size()).transpose()
+    }
+
     /// Fails if another journal has taken the place of this one.
     pub(in crate::journal) fn check_id(&self, id: Id) -> Result {
         let last = self.open_last_segment()?;
@@ -110,8 +120,26 @@ impl Folder {
         state: &[u8],
         upstream: Option<&dyn Upstream>,
     ) -> Result {
+        // A stream would keep both copies, since it is purged only in front of a segment with a lower number.
+        if let Some(upstream) = upstream
+            && self.is_newest_snapshot(id, seq, state)?
+        {
+            return upstream.check();
+        }
         let file = Framed::Snapshot(seq).prepare(self, id, state)?;
         self.commit_file(upstream, Change::Snapshot(seq, &file), &file, || Ok(()))
+    }
+
+    /// Whether the newest snapshot is intact, and has this number and this state.
+    fn is_newest_snapshot(&self, id: Id, seq: Seq, state: &[u8]) -> Result<bool> {
+        let is_newest = self.list()?.snapshots.last() == Some(&seq);
+        let Some(file) = self.open_file(&snapshot_name(seq))?.filter(|_| is_newest) else {
+            return Ok(false);
+        };
+        let mut rest = Some(state);
+        let compare = |piece: &[u8]| rest = rest.and_then(|rest| rest.strip_prefix(piece));
+        // A file that cannot be read is replaced.
+        Ok(Framed::Snapshot(seq).scan(&file, id, compare).is_ok() && rest == Some(&[]))
     }
 
     /// Deletes the snapshots below a number, and the segments that end at or before it.

@@ -28,6 +28,12 @@ pub(in crate::journal) trait Upstream: Send + Sync {
     /// Stores a change, and calls `apply` before any further change. After an error, each later call fails.
     fn store(&self, change: Change<'_>, apply: &mut dyn FnMut() -> Result) -> Result;
 
+    /// Fails if an earlier call has failed, or the claim is lost.
+    fn check(&self) -> Result;
+
+    /// Whether a new segment would let a later purge free much space. An error counts as that of a change.
+    fn wants_segment(&self) -> Result<bool>;
+
     /// Removes what a new mirror no longer needs after a prune up to this number.
     fn purge(&self, up_to: Seq) -> Result;
 

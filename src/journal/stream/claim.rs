@@ -2,6 +2,9 @@
 //!
 //! One fair lock orders the messages. A block holds it until its local sync. The marks need it, too, so a writer whose
 //! disk hangs loses its lease. A snapshot passes the lock on after each piece.
+//!
+//! A purge ends at the header of a segment, since a new mirror begins there. So old snapshots leave the stream only
+//! with their segment, and the writer begins a segment early when they have become large.
 
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -24,6 +27,8 @@ use crate::journal::threads::spawn;
 
 /// The servers store no block during a purge, and need seconds for millions of messages.
 const PURGED_AT_ONCE: u64 = 10_000;
+/// A segment ends early when its snapshots have more bytes. Readers that lag need small ones to end no segment.
+const SNAPSHOT_BYTES_PER_SEGMENT: u64 = 1 << 20;
 const MARKS_PER_LEASE: u32 = 5;
 /// How often the file `stream` is replaced. A restart compares what has come since.
 pub(super) const BOOKMARK_EVERY: Duration = Duration::from_secs(3);
@@ -48,6 +53,10 @@ struct State {
     /// Where the folder ends.
     place: Place,
     is_saving: bool,
+    /// The size of the snapshots behind the last segment's header. None until those of earlier writers are counted.
+    snapshot_bytes: Option<u64>,
+    /// The number of the last change, if that was a prune.
+    pruned_up_to: Option<Seq>,
     failure: Option<Error>,
     on_failure: Option<Box<dyn FnOnce() + Send>>,
 }
@@ -68,6 +77,33 @@ impl State {
         self.check()?;
         self.chain.mark(name).map_err(|error| self.fail(error))
     }
+
+    /// Estimates the snapshots in the last segment by their count, and by the size of the newest one.
+    fn count_snapshot_bytes(&mut self) -> Result<Option<u64>> {
+        let (Chain { link, folder, token, .. }, segment) = (&mut self.chain, self.place.segment);
+        let size = match folder.snapshot_bytes_after(segment) {
+            Err(error) if error.lacks_descriptors() => return Ok(None),
+            size => size?,
+        };
+        let Some(size) = size else { return Ok(Some(0)) };
+        let labels = link.retry(|link| link.transfer(|it, timeout| it.labels(*token, timeout)))?;
+        let count = labels
+            .iter()
+            .filter(|it| matches!(it, Label::Snapshot(seq) if *seq > segment.get()))
+            .count();
+        Ok(Some(size.saturating_mul(count as u64)))
+    }
+
+    /// Notes a change that is stored.
+    fn note(&mut self, change: Change<'_>, bytes: u64) {
+        self.pruned_up_to = None;
+        match change {
+            Change::Segment(head, _) => (self.place, self.snapshot_bytes) = (head.into(), Some(0)),
+            Change::Blocks(head, _) => self.place = head.into(),
+            Change::Snapshot(..) => self.snapshot_bytes = self.snapshot_bytes.map(|it| it + bytes),
+            Change::Prune(up_to) => self.pruned_up_to = Some(up_to),
+        }
+    }
 }
 
 impl Claim {
@@ -76,7 +112,15 @@ impl Claim {
         let folder = chain.folder.clone();
         let health = chain.link.health.clone();
         let interval = chain.link.stream.lease / MARKS_PER_LEASE;
-        let state = State { chain, place, is_saving: false, failure: None, on_failure: None };
+        let state = State {
+            chain,
+            place,
+            is_saving: false,
+            snapshot_bytes: None,
+            pruned_up_to: None,
+            failure: None,
+            on_failure: None,
+        };
         let tenure = Arc::new(Tenure { name, folder, health, state: FairMutex::new(state) });
 
         let (stop, stopped) = mpsc::sync_channel(0);
@@ -132,10 +176,17 @@ impl Tenure {
 impl Upstream for Claim {
     fn store(&self, change: Change<'_>, apply: &mut dyn FnMut() -> Result) -> Result {
         let mut state = self.tenure.state.lock();
+        // An idle service may repeat its prune for years.
+        if matches!(change, Change::Prune(up_to) if state.pruned_up_to == Some(up_to)) {
+            return state.check().and_then(|()| apply());
+        }
+
+        let mut bytes = 0;
         let piece_bytes = state.chain.link.stream.servers().piece_bytes();
         let stored = split(change, &self.tenure.name, piece_bytes, |piece| {
             state.check()?;
             state.chain.append(piece)?;
+            bytes = piece.size;
             if piece.kind == Kind::Snapshot {
                 state.is_saving = !piece.is_last();
                 if state.is_saving {
@@ -145,11 +196,22 @@ impl Upstream for Claim {
             Ok(())
         });
         stored.and_then(|()| apply()).map_err(|error| state.fail(error))?;
-
-        if let Change::Segment(head, _) | Change::Blocks(head, _) = change {
-            state.place = head.into();
-        }
+        state.note(change, bytes);
         Ok(())
+    }
+
+    fn check(&self) -> Result {
+        self.tenure.state.lock().check()
+    }
+
+    fn wants_segment(&self) -> Result<bool> {
+        let mut state = self.tenure.state.lock();
+        state.check()?;
+        if state.snapshot_bytes.is_none() {
+            state.snapshot_bytes =
+                state.count_snapshot_bytes().map_err(|error| state.fail(error))?;
+        }
+        Ok(state.snapshot_bytes > Some(SNAPSHOT_BYTES_PER_SEGMENT))
     }
 
     fn purge(&self, up_to: Seq) -> Result {

@@ -18,7 +18,7 @@ use super::claim::{BOOKMARK_EVERY, Claim};
 use super::lease::Silence;
 use super::link::{Link, RETRY_PAUSE};
 use super::message::{Assembly, ENDLESS, Invalid, Kind, Piece, StreamMessage};
-use super::server_calls::{Attempt, Info, PULL_TIME};
+use super::server_calls::{Attempt, Failure, Info, PULL_TIME};
 use super::settings::Stream;
 use crate::Seq;
 use crate::base::log;
@@ -107,7 +107,7 @@ impl Following {
 
     pub(super) fn run(mut self, mut link: Link) -> Result {
         while !self.control.lock().is_closed {
-            match link.retry(|link| self.fetch(link).inspect_err(|_| self.restart_counts())) {
+            match link.retry(|link| self.fetch(link).map_err(|it| self.note_failure(it))) {
                 Err(Error::Unreachable { .. }) if self.has_caught_up => {
                     self.stream.servers().pause(RETRY_PAUSE);
                 }
@@ -130,6 +130,17 @@ impl Following {
         }
         self.write_bookmark()?;
         self.replica.close()
+    }
+
+    /// A mirror that has caught up outlasts each refusal that can end by itself.
+    fn note_failure(&mut self, failure: Failure) -> Failure {
+        self.restart_counts();
+        match failure {
+            Failure::RefusedForNow(reason) if self.has_caught_up => {
+                Failure::Transient(reason.to_string())
+            }
+            failure => failure,
+        }
     }
 
     /// What the mirror has seen before a failure says nothing about the time since.
@@ -243,6 +254,9 @@ impl Following {
             let refused =
                 |reason: fn(_) -> _| Err(self.stream.refused(reason(self.folder.path().into())));
             match error {
+                Error::OtherJournal { .. } if self.replica.meets_empty_journal(piece.bytes) => {
+                    return refused(StreamRefusal::CreatedEmpty);
+                }
                 Error::OtherJournal { .. } => return refused(StreamRefusal::ForeignFolder),
                 Error::Pruned { .. } => return refused(StreamRefusal::OldFolder),
                 _ if error.lacks_descriptors() && !self.control.lock().is_closed => {

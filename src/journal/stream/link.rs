@@ -10,15 +10,16 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::server_calls::{Attempt, Connection, Failure, Info, Label};
+use super::server_calls::{Attempt, Connection, Failure, Info, Label, TIMEOUT};
 use super::settings::Stream;
 use crate::base::log;
 use crate::engine::now;
-use crate::journal::error::{Result, StreamRefusal};
+use crate::journal::error::{Error, Result, StreamRefusal};
 use crate::journal::stats::Stats;
 
-const TIMEOUT: Duration = Duration::from_secs(1);
 const DOUBLINGS_MAX: usize = 5;
+/// An election takes up to 10 s, and so does the removal of a consumer that gets no pulls.
+const PASSING_REFUSAL_MAX: Duration = Duration::from_secs(15);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// What the links of one journal have noticed.
@@ -46,7 +47,8 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(stream: Stream) -> Self {
+    pub(super) fn new(mut stream: Stream) -> Self {
+        stream.forget_servers();
         let health = Arc::new(Mutex::new(Health { retries: 0, heard_at: now() }));
         Self { stream, health, connection: None, address: 0, slow_connects: 0, slow_transfers: 0 }
     }
@@ -130,7 +132,7 @@ impl Link {
                 Err(failure) => failure,
             };
 
-            self.connection = None;
+            self.connection.take().into_iter().for_each(Connection::abandon);
             self.address = (self.address + 1) % self.stream.servers().addresses();
             self.health.lock().retries += 1;
             failures.add(failure, &self.stream, self.now())?;
@@ -149,6 +151,10 @@ struct Failures {
     since: Option<Duration>,
     /// The addresses whose last attempt was refused, each with the reason, and since when it refuses.
     refusals: BTreeMap<usize, (StreamRefusal, Duration)>,
+    /// The last refusal for lack of space. A full leader refuses once and steps down, and no full server is elected.
+    full: Option<StreamRefusal>,
+    /// How many servers in a row have known no leader.
+    leaderless: usize,
 }
 
 impl Failures {
@@ -156,13 +162,24 @@ impl Failures {
     fn add(&mut self, failure: Failure, stream: &Stream, now: Duration) -> Result {
         let round = stream.servers().addresses();
         self.count += 1;
+        self.leaderless =
+            if matches!(failure, Failure::NoLeader) { self.leaderless + 1 } else { 0 };
+        let failure = match (failure, &self.full) {
+            (Failure::NoLeader, Some(full)) => Failure::RefusedForNow(full.clone()),
+            (failure, _) => failure,
+        };
+
         let refused_since =
             self.refusals.remove(&(self.count % round)).map_or(now, |(_, since)| since);
-        let cause = match failure {
+        let cause = match &failure {
             Failure::Timeout => "no answer has come".into(),
-            Failure::Transient(cause) => cause,
-            Failure::Refused(reason) => {
+            Failure::Transient(cause) => cause.clone(),
+            Failure::NoLeader => "the stream has no leader".into(),
+            Failure::Refused(reason) | Failure::RefusedForNow(reason) => {
                 self.refusals.insert(self.count % round, (reason.clone(), refused_since));
+                if matches!(reason, StreamRefusal::Full(_)) {
+                    self.full = Some(reason.clone());
+                }
                 reason.to_string()
             }
         };
@@ -175,15 +192,29 @@ impl Failures {
         // One server alone may be wrongly set while the others elect. One that has just started may lack the stream.
         let is_over =
             now - *self.since.get_or_insert(now) >= stream.patience && self.count >= round;
-        let has_lasted = now - refused_since >= TIMEOUT;
-        let is_majority = 2 * self.refusals.len() > round;
-        match self.refusals.values().next() {
-            Some((reason, _)) if is_majority && (has_lasted || is_over) => {
-                Err(stream.refused(reason.clone()))
-            }
-            Some((reason, _)) if is_over => Err(stream.unreachable(reason.to_string())),
-            None if is_over => Err(stream.unreachable(cause)),
-            _ => Ok(()),
+        let is_passing = matches!(failure, Failure::RefusedForNow(_));
+        let has_lasted =
+            now - refused_since >= if is_passing { PASSING_REFUSAL_MAX } else { TIMEOUT };
+        let refusal = self.refusals.values().next().map(|(reason, _)| reason);
+        match refusal.filter(|_| 2 * self.refusals.len() > round) {
+            Some(reason) if has_lasted || is_over => Err(stream.refused(reason.clone())),
+            _ if !is_over => Ok(()),
+            _ => Err(self.last_error(stream, refusal.map_or(cause, ToString::to_string))),
         }
+    }
+
+    /// Returns the error at the end of the patience, if most servers have refused nothing.
+    fn last_error(&self, stream: &Stream, cause: String) -> Error {
+        if let Some(full) = &self.full {
+            return stream.refused(full.clone());
+        }
+        stream.unreachable(if self.leaderless >= stream.servers().addresses() {
+            format!(
+                "{cause}, although each server of the URL answers. The servers are full, or too few of them reach \
+                 each other; `mainspring journal status --monitor` shows their room"
+            )
+        } else {
+            format!("{cause}; check that a majority of its servers runs")
+        })
     }
 }

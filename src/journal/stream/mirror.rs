@@ -140,6 +140,12 @@ impl Mirror {
         self.control.lock().name = Some(name[..name.floor_char_boundary(NAME_BYTES_MAX)].into());
     }
 
+    /// Returns a name for a standby: "process 17 on HOST". In containers, only the host tells two processes apart.
+    pub fn default_name() -> String {
+        let system = rustix::system::uname();
+        format!("process {} on {}", process::id(), system.nodename().to_string_lossy())
+    }
+
     /// Waits in a task until this standby has claimed the stream. Returns the number of the last record.
     ///
     /// For a mirror that does not stand by, only an error ends the wait.
@@ -161,8 +167,8 @@ impl Mirror {
 
     /// Waits for the claim, and opens the folder for writing. The journal stores each change in the stream first.
     ///
-    /// A mirror that does not [stand by](Self::stand_by) yet does so now, under the id of its process. Dropping the
-    /// builder releases the claim, as closing the journal does.
+    /// A mirror that does not [stand by](Self::stand_by) yet does so now, under its [default name](Self::default_name).
+    /// Dropping the builder releases the claim, as closing the journal does.
     ///
     /// # Blocking
     ///
@@ -179,7 +185,7 @@ impl Mirror {
         codec: impl Codec<T>,
     ) -> Result<Builder<T>> {
         self.folder.clone().open_by(schema, codec, |folder, messages| {
-            self.control.lock().name.get_or_insert_with(|| format!("process {}", self.process));
+            self.control.lock().name.get_or_insert_with(Self::default_name);
             block_on(self.claimed())?;
             let handover = self.control.lock().handover.take();
             handover.ok_or(Error::Closed)?.recover(folder, messages)

@@ -10,6 +10,8 @@ use crate::journal::error::StreamRefusal;
 
 /// A server takes messages of 1 MiB by default.
 pub(super) const PIECE_BYTES: usize = 512 << 10;
+/// The first value of each timeout. One that has grown returns to it after an answer in half of this time.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a pull waits for a message, and so how often a mirror asks for the stream's end.
 pub const PULL_TIME: Duration = Duration::from_millis(250);
 
@@ -23,8 +25,12 @@ pub enum Failure {
     Timeout,
     /// Another attempt may succeed.
     Transient(String),
+    /// The server runs, and knows no leader of the stream.
+    NoLeader,
     /// An operator has to act, if the other servers say the same.
     Refused(StreamRefusal),
+    /// A refusal that can end by itself within seconds, as when the servers remove the consumer of a killed process.
+    RefusedForNow(StreamRefusal),
 }
 
 /// The end of a message's subject, by which the servers find the message again.
@@ -70,10 +76,14 @@ pub struct Info {
     pub first: u64,
     /// The index of the last message.
     pub last: u64,
+    /// How many messages between these two it lacks.
+    pub lost: u64,
     /// It changes with each election.
     pub term: String,
     /// The size of the stream.
     pub bytes: u64,
+    /// The stream's setting `max_bytes`.
+    pub bytes_max: Option<u64>,
     /// The age of the last message, by the servers' clocks.
     pub silence: Duration,
     /// The servers that have a replica.
@@ -82,7 +92,7 @@ pub struct Info {
 
 /// The servers of one stream, and a clock.
 pub trait Servers: Send + Sync {
-    /// Returns how many addresses there are.
+    /// Returns how many addresses there are. A name counts as one, however many servers it stands for.
     fn addresses(&self) -> usize;
 
     /// Connects to one address. The timeout also applies to each call that has none of its own.
@@ -100,8 +110,11 @@ pub trait Servers: Send + Sync {
     fn pause(&self, time: Duration);
 }
 
-/// A connection to one server. It is dropped after its first failure.
+/// A connection to one server. A drop removes its consumer.
 pub trait Connection: Send {
+    /// Ends the connection after its first failure, without a further request.
+    fn abandon(self: Box<Self>) {}
+
     /// Creates the stream, unless one has its name.
     fn create(&mut self, token: u64, replicas: u8, timeout: Duration) -> Attempt;
 

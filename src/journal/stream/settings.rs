@@ -1,11 +1,11 @@
 //! What users say of a stream: where it is, how to log in, and how long to wait.
 
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::nats::Cluster;
+use super::nats::{Cluster, KeyFile};
 use super::server_calls::Servers;
 use crate::journal::error::{Error, Result, StreamRefusal};
 use crate::journal::files::ThreadStart;
@@ -15,7 +15,8 @@ const LEASE_MAX: Duration = Duration::from_secs(86_400);
 
 /// Names a stream of NATS JetStream that holds a journal. [The manual](crate::manual::standby) has a whole program.
 ///
-/// It has only settings, and no connection. No text that is made of it shows the password.
+/// It has settings, and no connection. No text that is made of it shows a secret. Each new connection reads the files of
+/// the login and of TLS again, so you can replace them while a program runs.
 ///
 /// ```
 /// use std::time::Duration;
@@ -39,8 +40,8 @@ pub struct Stream {
 impl Stream {
     /// Names a stream by a URL: `nats://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]...]/NAME`, or with `tls://`.
     ///
-    /// List each server, since no other one is tried. The port is 4222 by default. The name has up to 128 letters,
-    /// digits, `-` and `_`.
+    /// List each server, since no other one is tried. One host may have the addresses of several servers. The port is
+    /// 4222 by default. The name has up to 128 letters, digits, `-` and `_`.
     ///
     /// # Errors
     ///
@@ -83,24 +84,72 @@ impl Stream {
     /// Sets the user and the password, in place of those in the URL.
     #[must_use]
     pub fn user(mut self, user: impl Into<String>, password: impl Into<String>) -> Self {
-        self.cluster.user = Some(user.into());
+        self.cluster.login.user = Some(user.into());
         self.password(password)
     }
 
     /// Sets the password for the user in the URL.
     #[must_use]
     pub fn password(mut self, password: impl Into<String>) -> Self {
-        self.cluster.password = password.into();
+        self.cluster.login.password = password.into();
+        self
+    }
+
+    /// Logs in with a token.
+    #[must_use]
+    pub fn token(mut self, token: impl Into<String>) -> Self {
+        self.cluster.login.token = Some(token.into());
+        self
+    }
+
+    /// Logs in with the NKey of a user. The file has its seed, which begins with `SU`.
+    #[must_use]
+    pub fn nkey_file(mut self, file: impl AsRef<Path>) -> Self {
+        self.cluster.login.key = Some(KeyFile::Nkey(absolute(file)));
+        self
+    }
+
+    /// Logs in with a `.creds` file, which has a user's JWT and its seed.
+    #[must_use]
+    pub fn credentials_file(mut self, file: impl AsRef<Path>) -> Self {
+        self.cluster.login.key = Some(KeyFile::Credentials(absolute(file)));
         self
     }
 
     /// Requires TLS, and trusts the certificates of this PEM file in place of the system's.
-    ///
-    /// Each new connection reads the file.
     #[must_use]
     pub fn root_certificate(mut self, file: impl AsRef<Path>) -> Self {
-        let file = file.as_ref();
-        self.cluster.roots = Some(std::path::absolute(file).unwrap_or_else(|_| file.into()));
+        self.cluster.tls.roots = Some(absolute(file));
+        self
+    }
+
+    /// Requires TLS, and shows the servers a certificate. The PEM files have its chain, and its private key.
+    #[must_use]
+    pub fn client_certificate(mut self, chain: impl AsRef<Path>, key: impl AsRef<Path>) -> Self {
+        self.cluster.tls.identity = Some((absolute(chain), absolute(key)));
+        self
+    }
+
+    /// Requires TLS, and begins it before the server's first line. Servers with `handshake_first` need that.
+    #[must_use]
+    pub fn tls_first(mut self) -> Self {
+        self.cluster.tls.is_first = true;
+        self
+    }
+
+    /// Names the JetStream domain of the stream's servers, for a URL that leads to a leaf node.
+    #[must_use]
+    pub fn domain(mut self, domain: impl Into<String>) -> Self {
+        self.cluster.domain = Some(domain.into());
+        self
+    }
+
+    /// Has [`create`](Self::create) limit the stream to so many bytes on each server. Some accounts demand that.
+    ///
+    /// A stream that reaches its limit drops nothing, and ends its writer with [`StreamRefusal::Full`].
+    #[must_use]
+    pub fn max_bytes(mut self, bytes: u64) -> Self {
+        self.cluster.bytes_max = Some(bytes);
         self
     }
 
@@ -116,6 +165,11 @@ impl Stream {
         self.simulated.as_deref().unwrap_or(&self.cluster)
     }
 
+    /// Separates this value from its clones, which may have other logins or domains.
+    pub(super) fn forget_servers(&mut self) {
+        self.cluster.learned = Arc::default();
+    }
+
     pub(super) fn refused(&self, reason: StreamRefusal) -> Error {
         Error::Stream { stream: self.cluster.shown.clone(), reason }
     }
@@ -123,6 +177,11 @@ impl Stream {
     pub(super) fn unreachable(&self, cause: String) -> Error {
         Error::Unreachable { stream: self.cluster.shown.clone(), cause }
     }
+}
+
+/// A file stays the same if the process changes its directory.
+fn absolute(file: impl AsRef<Path>) -> PathBuf {
+    std::path::absolute(&file).unwrap_or_else(|_| file.as_ref().into())
 }
 
 impl fmt::Display for Stream {

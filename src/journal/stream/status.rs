@@ -10,7 +10,7 @@ use super::server_calls::{Attempt, Info, Label, Lookup, ServerStatus};
 use super::settings::Stream;
 use crate::journal::error::{Result, StreamRefusal};
 
-/// A server lags only if so many reports in a row say so.
+/// A server lags, or the stream has a hole, only if so many reports in a row say so.
 const REPORTS_OF_A_LAG: usize = 5;
 
 /// The state of a stream, from [`Stream::status`].
@@ -25,8 +25,14 @@ pub struct StreamStatus {
     pub silence: Duration,
     /// The messages that are not purged.
     pub messages: u64,
-    /// Their size on each server.
+    /// The messages that the leader has lost between its first and its last one. No new mirror gets past such a hole.
+    ///
+    /// The other servers are not checked.
+    pub lost: u64,
+    /// The size of the stream on each server.
     pub bytes: u64,
+    /// The stream's [limit](Stream::max_bytes) on that size.
+    pub bytes_max: Option<u64>,
     /// The servers that have a replica, the leader first.
     pub servers: Vec<ServerStatus>,
 }
@@ -66,8 +72,10 @@ impl Stream {
             lease: Duration::from_millis(named.lease_ms.into()),
             // A claim may have come between the two answers.
             silence: if named.index > info.last { Duration::ZERO } else { info.silence },
-            messages: (info.last + 1).saturating_sub(info.first),
+            messages: (info.last + 1).saturating_sub(info.first).saturating_sub(info.lost),
+            lost: info.lost,
             bytes: info.bytes,
+            bytes_max: info.bytes_max,
             servers: info.servers,
         })
     }
@@ -76,13 +84,15 @@ impl Stream {
 fn settled_info(link: &mut Link) -> Attempt<Info> {
     let mut info = link.connection()?.info()?;
     for _ in 1..REPORTS_OF_A_LAG {
-        if info.servers.iter().all(|server| server.is_current) {
+        if info.lost == 0 && info.servers.iter().all(|server| server.is_current) {
             break;
         }
         link.stream.servers().pause(RETRY_PAUSE);
-        let later = link.info(info.token)?.servers;
+        let later = link.info(info.token)?;
+        info.lost = info.lost.min(later.lost);
         for server in &mut info.servers {
-            server.is_current |= later.iter().any(|it| it.name == server.name && it.is_current);
+            server.is_current |=
+                later.servers.iter().any(|it| it.name == server.name && it.is_current);
         }
     }
     Ok(info)

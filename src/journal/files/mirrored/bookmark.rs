@@ -20,7 +20,7 @@ pub(in crate::journal) struct Tip {
 /// A point in the history of a journal. Unlike a head, it stays the same when an empty segment gets another schema.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::journal) struct Place {
-    pub(super) segment: Seq,
+    pub(in crate::journal) segment: Seq,
     pub(super) last: Seq,
 }
 

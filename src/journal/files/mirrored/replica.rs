@@ -13,6 +13,7 @@ use std::sync::Arc;
 use super::bookmark::{Bookmark, Place, Tip};
 use crate::Seq;
 use crate::engine::now;
+use crate::journal::entry::Schema;
 use crate::journal::error::{Error, Result};
 use crate::journal::files::appender::{Appender, create_segment};
 use crate::journal::files::folder::{File, Folder, Lock, segment_name, shape_name, snapshot_name};
@@ -198,6 +199,16 @@ impl Replica {
             }
         }
         self.reach(Place { segment: after, last: after })
+    }
+
+    /// Whether the folder has records, and this header is that of another journal which was created without any.
+    pub(in crate::journal) fn meets_empty_journal(&self, header: &[u8]) -> bool {
+        let (Ok(header), Some(appender)) = (SegmentHeader::decode(header), &self.appender) else {
+            return false;
+        };
+        header.schema == Schema::UNSET
+            && header.id != appender.id()
+            && appender.head().last > Seq::ZERO
     }
 
     /// Returns the id of the folder's journal, also if its replacement was interrupted.

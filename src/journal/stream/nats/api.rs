@@ -1,5 +1,6 @@
 //! The subjects of a stream, its settings, and the answers of JetStream's API.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -9,8 +10,10 @@ use crate::journal::stream::server_calls::{
     Attempt, Failure, Info, Label, PIECE_BYTES, ServerStatus,
 };
 
-/// The largest message, with its frame and its headers.
-pub(super) const MESSAGE_BYTES_MAX: usize = PIECE_BYTES + 1024;
+/// What a message needs beside its piece, for its frame and its headers.
+const ENVELOPE_BYTES: u64 = 1024;
+/// Pieces can be small, but the header of a segment and its shape travel as one message.
+const MESSAGE_LIMIT_MIN: u64 = 16 << 10;
 /// A replica answers its leader each second. After so long without an answer, it does not count as current.
 const REPLICA_SILENCE_MAX: Duration = Duration::from_secs(3);
 /// Beside a busy writer, the slower replica is always some messages behind.
@@ -30,9 +33,18 @@ pub(super) mod code {
     pub(super) const TOO_FEW_SERVERS: [u64; 2] = [10005, 10074];
     /// For the account, or on the server.
     pub(super) const NO_JETSTREAM: [u64; 2] = [10039, 10076];
-    /// Limits on consumers and streams; invalid settings; a limit on messages; subjects that overlap; a sealed stream;
-    /// an account that demands `max_bytes`.
-    pub(super) const SETTING: [u64; 7] = [10026, 10027, 10052, 10054, 10065, 10109, 10113];
+    pub(in super::super) const NO_CONSUMER: u64 = 10014;
+    pub(super) const TOO_MANY_CONSUMERS: u64 = 10026;
+    pub(super) const MAX_BYTES_REQUIRED: u64 = 10113;
+    /// The limits that forbid a stream or a message, with their names.
+    pub(super) const LIMITS: [(u64, &str); 4] = [
+        (10027, "the account's `max_streams`"),
+        (10054, "the stream's `max_msg_size`"),
+        (10120, "the account's tiers of replicas"),
+        (10122, "the account's `disk_max_stream_bytes`"),
+    ];
+    /// Invalid settings; subjects that overlap; a sealed stream.
+    pub(super) const SETTING: [u64; 3] = [10052, 10065, 10109];
 }
 
 /// Returns what all subjects of a stream begin with.
@@ -78,11 +90,13 @@ fn required_settings() -> [(&'static str, Value); 12] {
     ]
 }
 
-pub(super) fn new_stream(name: &str, token: u64, replicas: u8) -> Value {
+pub(super) fn new_stream(name: &str, token: u64, replicas: u8, bytes_max: Option<u64>) -> Value {
     let own = [
         ("name", json!(name)),
         ("subjects", json!([prefix(name, token) + ">"])),
         ("num_replicas", json!(replicas)),
+        // The servers take 0 for "no limit".
+        ("max_bytes", json!(bytes_max.map_or(-1, |it| it.clamp(1, i64::MAX as u64) as i64))),
     ];
     required_settings().into_iter().chain(own).collect()
 }
@@ -92,7 +106,46 @@ pub(super) fn wrong_setting(fault: impl Into<String>) -> Failure {
 }
 
 pub(super) fn no_jetstream() -> Failure {
-    wrong_setting("JetStream is off, on the server or for this account")
+    wrong_setting(
+        "JetStream is off, on the server or for this account, or the server is a leaf node, and the \
+         stream's domain is not given",
+    )
+}
+
+fn limit(name: &str, text: &str) -> StreamRefusal {
+    StreamRefusal::Setting(format!("a limit forbids the work: {name} ({text})"))
+}
+
+pub(super) fn payload_too_large() -> Failure {
+    Failure::Refused(limit("a server's `max_payload`", "a message is larger"))
+}
+
+/// Recognizes the error with which a server enforces a limit on its clients.
+pub(super) fn exceeded_limit(error: &impl Display) -> Option<Failure> {
+    let text = error.to_string().to_lowercase().replace(char::is_control, " ");
+    let text = &text[text.find("maximum ")?..];
+    let limits = [
+        ("connections", "`max_connections`"),
+        ("subscriptions", "`max_subscriptions`"),
+        ("payload", "`max_payload`"),
+        ("control line", "`max_control_line`"),
+    ];
+    let (word, name) = limits.into_iter().find(|(word, _)| text.contains(word))?;
+    // Other clients may leave.
+    let failure = if word == "connections" { Failure::RefusedForNow } else { Failure::Refused };
+    Some(failure(limit(name, text)))
+}
+
+/// Returns the largest piece that the settings of a stream and the `max_payload` of a server allow.
+pub(super) fn piece_bytes(settings: &Value, max_payload: usize) -> Attempt<usize> {
+    let max_msg_size = settings["max_msg_size"].as_u64().filter(|it| *it > 0).unwrap_or(u64::MAX);
+    let limits =
+        [("its `max_msg_size`", max_msg_size), ("a server's `max_payload`", max_payload as u64)];
+    if let Some((name, _)) = limits.iter().find(|(_, bytes)| *bytes < MESSAGE_LIMIT_MIN) {
+        return Err(wrong_setting(format!("{name} is below {MESSAGE_LIMIT_MIN}")));
+    }
+    // The answer to a get has the message in Base64, and may have to pass a leaf node.
+    Ok((max_msg_size - ENVELOPE_BYTES).min(PIECE_BYTES.min(max_payload / 2) as u64) as usize)
 }
 
 pub(super) fn unreadable() -> Failure {
@@ -118,9 +171,6 @@ fn check_settings(name: &str, settings: &Value) -> Attempt<u64> {
             )));
         }
     }
-    if settings["max_msg_size"].as_u64().is_some_and(|it| it < MESSAGE_BYTES_MAX as u64) {
-        return Err(wrong_setting(format!("its `max_msg_size` is below {MESSAGE_BYTES_MAX}")));
-    }
     Ok(token)
 }
 
@@ -129,7 +179,7 @@ pub(super) fn info(name: &str, server: &str, answer: &Value) -> Attempt<Info> {
     let (state, cluster) = (&answer["state"], &answer["cluster"]);
     // While there is no leader, any replica answers with what it has.
     let leader = if cluster.is_null() { Some(server) } else { cluster["leader"].as_str() };
-    let leader = leader.ok_or_else(|| Failure::Transient("the stream has no leader".into()))?;
+    let leader = leader.ok_or(Failure::NoLeader)?;
 
     let mut servers = vec![ServerStatus { name: leader.into(), is_leader: true, is_current: true }];
     for replica in cluster["replicas"].as_array().into_iter().flatten() {
@@ -152,7 +202,9 @@ pub(super) fn info(name: &str, server: &str, answer: &Value) -> Attempt<Info> {
     Ok(Info {
         first: number("first_seq")?,
         last: number("last_seq")?,
+        lost: state["num_deleted"].as_u64().unwrap_or_default(),
         bytes: number("bytes")?,
+        bytes_max: answer["config"]["max_bytes"].as_u64().filter(|it| *it > 0),
         token: check_settings(name, &answer["config"])?,
         term: format!("{leader} {}", cluster["leader_since"]),
         silence: silence().unwrap_or_default(),
@@ -166,12 +218,23 @@ pub(super) fn answer(bytes: &[u8], expected: &[u64]) -> Attempt<Value> {
     let Some(error) = answer.get("error") else { return Ok(answer) };
     let text = error["description"].as_str().unwrap_or_default().replace(char::is_control, " ");
     let is_limit = text.starts_with("maximum") || text.contains("no space");
-    Err(match error["err_code"].as_u64().unwrap_or_default() {
+    let code = error["err_code"].as_u64().unwrap_or_default();
+    if let Some((_, name)) = code::LIMITS.iter().find(|(it, _)| *it == code) {
+        return Err(Failure::Refused(limit(name, &text)));
+    }
+    Err(match code {
         it if expected.contains(&it) => return Ok(Value::Null),
         code::NO_STREAM => Failure::Refused(StreamRefusal::Missing),
         code::STORE_FAILED if is_limit => Failure::Refused(StreamRefusal::Full(text)),
         it if code::NO_RESOURCES.contains(&it) => Failure::Refused(StreamRefusal::Full(text)),
         it if code::NO_JETSTREAM.contains(&it) => no_jetstream(),
+        code::TOO_MANY_CONSUMERS => Failure::RefusedForNow(limit("`max_consumers`", &text)),
+        code::MAX_BYTES_REQUIRED => wrong_setting(
+            "the account demands a limit for each stream, and none is given (`max_bytes`, --max-bytes)",
+        ),
+        it if code::TOO_FEW_SERVERS.contains(&it) && text.contains("insufficient storage") => {
+            Failure::Refused(StreamRefusal::Full(text))
+        }
         it if code::TOO_FEW_SERVERS.contains(&it) => {
             wrong_setting(format!("there are too few servers for its replicas ({text})"))
         }

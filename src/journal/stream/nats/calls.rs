@@ -1,40 +1,83 @@
 //! Each call of a connection as a request to JetStream.
-//!
-//! A mirror reads through a temporary pull consumer. Direct gets would be simpler, but any replica answers them: they
-//! are stale, and keep going to a frozen server.
 
-use std::time::Duration;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use async_nats::header::NATS_EXPECTED_LAST_SEQUENCE;
-use async_nats::{Client, HeaderMap, Message, Request, RequestErrorKind, StatusCode, Subscriber};
+use async_nats::{Client, HeaderMap, Request, RequestError, RequestErrorKind};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
-use futures_util::{FutureExt, StreamExt};
 use serde_json::{Value, json};
 
 use super::api::{self, code};
+use super::cluster::Cluster;
+use super::consumer::{self, CONSUMER_LIFE, Consumer};
+use super::host::Host;
 use super::session::{Session, transient, within};
 use crate::engine::now;
+use crate::journal::error::StreamRefusal;
 use crate::journal::files::mirrored::random;
-use crate::journal::stream::server_calls::{Attempt, Connection, Info, Label, Lookup, PULL_TIME};
+use crate::journal::stream::server_calls::{
+    Attempt, Connection, Failure, Info, Label, Lookup, PULL_TIME, TIMEOUT,
+};
 
-/// What a request asks for. Each other answer queues behind that, so the larger size is only for a fast link.
-const PULL_BYTES_MIN: usize = 600 << 10;
-const PULL_BYTES_MAX: usize = 4 << 20;
-/// The servers remove a consumer that gets no pull for so long.
-const CONSUMER_LIFE: Duration = Duration::from_secs(10);
+/// The server of a connection.
+pub(super) struct Peer {
+    pub(super) host: Arc<Host>,
+    pub(super) address: SocketAddr,
+}
+
+/// What the connections of one mirror, and of the writer that it becomes, pass on to the next ones.
+#[derive(Default)]
+pub(in crate::journal::stream) struct Learned {
+    pub(super) has_connected: bool,
+    /// The largest piece that the limits allow. None until JetStream has reported the stream.
+    pub(super) piece_bytes: Option<usize>,
+    /// The consumers that are given up, each with the time of that. The servers may still have them.
+    old_consumers: Vec<(String, Instant)>,
+}
 
 pub(super) struct Calls {
-    name: String,
+    cluster: Cluster,
+    peer: Peer,
+    /// The least timeout of a call. It begins as that of the connect.
     timeout: Duration,
+    /// The stream's `consumer_limits`, as of the last report.
+    consumer_limits: Value,
+    /// The name of the last consumer that was asked for. A request without an answer may have created it, too.
+    consumer_name: Option<String>,
     consumer: Option<Consumer>,
     client: Client,
     session: Session,
 }
 
 impl Calls {
-    pub(super) fn new(name: String, session: Session, client: Client, timeout: Duration) -> Self {
-        Self { name, timeout, consumer: None, client, session }
+    pub(super) fn new(
+        cluster: &Cluster,
+        peer: Peer,
+        session: Session,
+        client: Client,
+        timeout: Duration,
+    ) -> Self {
+        Self {
+            cluster: cluster.clone(),
+            peer,
+            timeout,
+            consumer_limits: Value::Null,
+            consumer_name: None,
+            consumer: None,
+            client,
+            session,
+        }
+    }
+
+    /// Returns the subject for an action on the stream.
+    fn subject_of(&self, action: &str) -> String {
+        match &self.cluster.domain {
+            Some(domain) => format!("$JS.{domain}.API.{action}.{}", self.cluster.name),
+            None => format!("$JS.API.{action}.{}", self.cluster.name),
+        }
     }
 
     /// Returns null for an error with one of the `expected` codes.
@@ -45,18 +88,29 @@ impl Calls {
         expected: &[u64],
         timeout: Duration,
     ) -> Attempt<Value> {
-        let client = &self.client;
-        let is_api = subject.starts_with('$');
-        let answer = self.session.run(within(timeout.max(self.timeout), async {
-            client.send_request(subject, request).await.map_err(|error| match error.kind() {
-                RequestErrorKind::NoResponders if is_api && !client.server_info().jetstream => {
-                    api::no_jetstream()
-                }
-                RequestErrorKind::NoResponders => transient("the stream has no leader"),
-                _ => transient(error),
-            })
-        }))?;
-        api::answer(&answer.payload, expected)
+        let (client, is_api, began) = (&self.client, subject.starts_with('$'), now());
+        let sending = async { Ok(client.send_request(subject, request).await) };
+        let answer = self.session.run(within(timeout.max(self.timeout), sending))?;
+        if now() - began < TIMEOUT / 2 {
+            self.timeout = TIMEOUT;
+        }
+        api::answer(&answer.map_err(|error| self.explain(&error, is_api))?.payload, expected)
+    }
+
+    fn explain(&self, error: &RequestError, is_api: bool) -> Failure {
+        let is_remote = self.cluster.domain.is_some() || !self.client.server_info().jetstream;
+        let has_answered = self.cluster.learned.lock().piece_bytes.is_some();
+        match (error.kind(), &self.cluster.domain) {
+            (RequestErrorKind::MaxPayloadExceeded, _) => api::payload_too_large(),
+            (kind, _) if kind != RequestErrorKind::NoResponders => transient(error),
+            _ if !is_api || !is_remote => Failure::NoLeader,
+            // A leaf node has lost its hub.
+            _ if has_answered => transient("JetStream does not answer any more"),
+            (_, None) => api::no_jetstream(),
+            (_, Some(domain)) => Failure::RefusedForNow(StreamRefusal::Setting(format!(
+                "no JetStream answers in the domain {domain:?}, so that name is wrong, or the leaf node's link is"
+            ))),
+        }
     }
 
     fn call(
@@ -67,19 +121,58 @@ impl Calls {
         timeout: Duration,
     ) -> Attempt<Value> {
         let request = Request::new().payload(body.to_string().into());
-        self.request(format!("$JS.API.{action}.{}", self.name), request, expected, timeout)
+        self.request(self.subject_of(action), request, expected, timeout)
+    }
+
+    /// Gives up the consumer without a request. Its server may be frozen, and a mirror must not wait for that.
+    fn give_up_consumer(&mut self) {
+        // The client ends a subscription in a task.
+        let consumer = self.consumer.take();
+        self.session.run(async move { Ok(drop(consumer)) }).ok();
+        let old = &mut self.cluster.learned.lock().old_consumers;
+        old.retain(|(_, since)| now() - *since < 2 * CONSUMER_LIFE);
+        old.extend(self.consumer_name.take().map(|name| (name, now())));
+    }
+
+    /// Removes the consumers that were given up, the newest first. After a failure, the servers remove the rest later.
+    fn remove_old_consumers(&mut self) -> Attempt {
+        let old = std::mem::take(&mut self.cluster.learned.lock().old_consumers);
+        old.into_iter().rev().try_for_each(|(name, _)| {
+            let subject = format!("{}.{name}", self.subject_of("CONSUMER.DELETE"));
+            self.request(subject, Request::new(), &[code::NO_CONSUMER], self.timeout).map(drop)
+        })
+    }
+}
+
+impl Drop for Calls {
+    fn drop(&mut self) {
+        if self.consumer_name.is_some() {
+            self.give_up_consumer();
+            self.remove_old_consumers().ok();
+        }
     }
 }
 
 impl Connection for Calls {
+    fn abandon(mut self: Box<Self>) {
+        self.peer.host.note_failure(self.peer.address);
+        self.give_up_consumer();
+    }
+
     fn create(&mut self, token: u64, replicas: u8, timeout: Duration) -> Attempt {
-        let settings = api::new_stream(&self.name, token, replicas);
+        let settings = api::new_stream(&self.cluster.name, token, replicas, self.cluster.bytes_max);
         self.call("STREAM.CREATE", &settings, &[code::NAME_IN_USE], timeout).map(drop)
     }
 
     fn info(&mut self) -> Attempt<Info> {
-        let answer = self.call("STREAM.INFO", &json!({}), &[], self.timeout)?;
-        api::info(&self.name, &self.client.server_info().server_name, &answer)
+        let mut answer = self.call("STREAM.INFO", &json!({}), &[], self.timeout)?;
+        // A server states the limit of an account after the connect.
+        let server = self.client.server_info();
+        let info = api::info(&self.cluster.name, &server.server_name, &answer)?;
+        let piece_bytes = api::piece_bytes(&answer["config"], server.max_payload)?;
+        self.cluster.learned.lock().piece_bytes = Some(piece_bytes);
+        self.consumer_limits = answer["config"]["consumer_limits"].take();
+        Ok(info)
     }
 
     fn publish(
@@ -94,7 +187,7 @@ impl Connection for Calls {
         headers.insert(NATS_EXPECTED_LAST_SEQUENCE, (index - 1).to_string());
         let request = Request::new().headers(headers).payload(message);
         let answer = self.request(
-            api::subject(&self.name, token, label),
+            api::subject(&self.cluster.name, token, label),
             request,
             &code::WRONG_SEQUENCE,
             timeout,
@@ -106,7 +199,7 @@ impl Connection for Calls {
         let body = match lookup {
             Lookup::Index(index) => json!({"seq": index}),
             Lookup::Last(token, label) => {
-                json!({"last_by_subj": api::subject(&self.name, token, label)})
+                json!({"last_by_subj": api::subject(&self.cluster.name, token, label)})
             }
         };
         let answer = self.call("STREAM.MSG.GET", &body, &[code::NO_MESSAGE], timeout)?;
@@ -116,13 +209,13 @@ impl Connection for Calls {
     }
 
     fn labels(&mut self, token: u64, timeout: Duration) -> Attempt<Vec<Label>> {
-        let filter = api::prefix(&self.name, token) + "*.*";
+        let filter = api::prefix(&self.cluster.name, token) + "*.*";
         let (mut labels, mut offset) = (Vec::new(), 0);
         loop {
             let body = json!({"subjects_filter": filter, "offset": offset});
             let page = self.call("STREAM.INFO", &body, &[], timeout)?;
             // Only a leader's answer counts.
-            api::info(&self.name, "", &page)?;
+            api::info(&self.cluster.name, "", &page)?;
             let subjects = page["state"]["subjects"].as_object().filter(|it| !it.is_empty());
             let Some(subjects) = subjects else { return Ok(labels) };
             labels.extend(subjects.keys().filter_map(|subject| api::label_of(subject)));
@@ -139,31 +232,31 @@ impl Connection for Calls {
             return Ok(());
         }
         // With the filter, a request that arrives late cannot purge a new stream of the same name.
-        let body = json!({"seq": index, "filter": api::prefix(&self.name, token) + ">"});
+        let body = json!({"seq": index, "filter": api::prefix(&self.cluster.name, token) + ">"});
         self.call("STREAM.PURGE", &body, &[], timeout).map(drop)
     }
 
     fn seek(&mut self, index: u64) -> Attempt {
-        let name = format!("mirror-{:016x}", random());
-        let settings = json!({
-            "name": name,
-            "deliver_policy": "by_start_sequence",
-            "opt_start_seq": index,
-            "ack_policy": "none",
-            "num_replicas": 1,
-            "mem_storage": true,
-            "inactive_threshold": CONSUMER_LIFE.as_nanos() as u64,
-        });
-        let body = json!({"stream_name": self.name, "config": settings});
-        let path = format!("{}.{name}", self.name);
-        let request = Request::new().payload(body.to_string().into());
-        self.request(format!("$JS.API.CONSUMER.CREATE.{path}"), request, &[], self.timeout)?;
+        self.give_up_consumer();
+        let name = self.consumer_name.insert(format!("mirror-{:016x}", random())).clone();
+        let settings = consumer::settings(&name, index, &self.consumer_limits);
+        let body = json!({"stream_name": self.cluster.name, "config": settings});
+        let subject = format!("{}.{name}", self.subject_of("CONSUMER.CREATE"));
+        let created = self.request(
+            subject,
+            Request::new().payload(body.to_string().into()),
+            &[],
+            self.timeout,
+        );
+        if matches!(created, Err(Failure::RefusedForNow(_))) {
+            // The old consumers count against the limit.
+            self.consumer_name = None;
+            self.remove_old_consumers().ok();
+        }
 
-        let inbox = self.client.new_inbox();
-        let subscribing = async { self.client.subscribe(inbox.clone()).await.map_err(transient) };
-        let messages = self.session.run(within(self.timeout, subscribing))?;
-        let subject = format!("$JS.API.CONSUMER.MSG.NEXT.{path}");
-        self.consumer = Some(Consumer { subject, inbox, messages, bytes_left: 0 });
+        let subject = format!("{}.{name}", self.subject_of("CONSUMER.MSG.NEXT"));
+        let subscribing = Consumer::subscribe(&self.client, subject, created?["config"].take());
+        self.consumer = Some(self.session.run(within(self.timeout, subscribing))?);
         Ok(())
     }
 
@@ -171,90 +264,12 @@ impl Connection for Calls {
         let consumer =
             self.consumer.as_mut().ok_or_else(|| transient("the consumer has failed"))?;
         let timeout = timeout.max(self.timeout) + PULL_TIME;
-        let (prefix, mut pulled) = (api::prefix(&self.name, token), Vec::new());
+        let (prefix, mut pulled) = (api::prefix(&self.cluster.name, token), Vec::new());
         let result = self.session.run(consumer.pull(&self.client, &prefix, timeout, &mut pulled));
         if result.is_err() {
             self.consumer = None;
         }
         // What has come is kept, or a poor link would never get on. The next pull fails then.
         if pulled.is_empty() { result.and(Ok(pulled)) } else { Ok(pulled) }
-    }
-}
-
-struct Consumer {
-    subject: String,
-    inbox: String,
-    messages: Subscriber,
-    /// What the open request may still bring. Zero if none is open.
-    bytes_left: usize,
-}
-
-impl Consumer {
-    /// Returns when the request has ended, or all messages of the stream have come. The timeout is for each message.
-    async fn pull(
-        &mut self,
-        client: &Client,
-        prefix: &str,
-        timeout: Duration,
-        pulled: &mut Vec<Bytes>,
-    ) -> Attempt {
-        let began = now();
-        if self.bytes_left == 0 {
-            within(timeout, self.request(client, PULL_BYTES_MIN)).await?;
-        }
-        let mut has_more = true;
-        while self.bytes_left > 0 {
-            // An exhausted budget would hide the messages that have arrived.
-            let message = match tokio::task::unconstrained(self.messages.next()).now_or_never() {
-                Some(message) => message,
-                None if has_more => within(timeout, self.messages.next().map(Ok)).await?,
-                None => return Ok(()),
-            };
-            let message = message.ok_or_else(|| transient("the connection has closed"))?;
-            if message.subject.starts_with(prefix) {
-                self.bytes_left = self.bytes_left.saturating_sub(message.length);
-                has_more = has_more_behind(&message);
-                pulled.push(message.payload);
-            } else {
-                check_end_of_request(&message)?;
-                self.bytes_left = 0;
-            }
-        }
-
-        // On a link that brings the larger size within a second, the server reads on while the mirror writes.
-        let bytes: usize = pulled.iter().map(Bytes::len).sum();
-        if has_more && bytes as f64 / (now() - began).as_secs_f64() > PULL_BYTES_MAX as f64 {
-            within(timeout, self.request(client, PULL_BYTES_MAX)).await?;
-        }
-        Ok(())
-    }
-
-    async fn request(&mut self, client: &Client, bytes: usize) -> Attempt {
-        // Only the bytes and the time end a request.
-        let body =
-            json!({"batch": bytes, "max_bytes": bytes, "expires": PULL_TIME.as_nanos() as u64});
-        let sent = client.publish_with_reply(
-            self.subject.clone(),
-            self.inbox.clone(),
-            body.to_string().into(),
-        );
-        sent.await.map_err(transient)?;
-        self.bytes_left = bytes;
-        client.flush().await.map_err(transient)
-    }
-}
-
-/// The subject for a message's acknowledgement ends with the count of the further messages.
-fn has_more_behind(message: &Message) -> bool {
-    message.reply.as_ref().is_some_and(|subject| !subject.ends_with(".0"))
-}
-
-/// Fails unless a status says that the time or the bytes of a request are used up.
-fn check_end_of_request(message: &Message) -> Attempt {
-    let text = message.description.as_deref().unwrap_or("it is gone");
-    if message.status == Some(StatusCode::TIMEOUT) || text == "Message Size Exceeds MaxBytes" {
-        Ok(())
-    } else {
-        Err(transient(format_args!("the consumer has failed: {text}")))
     }
 }

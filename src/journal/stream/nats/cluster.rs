@@ -1,36 +1,41 @@
 //! The servers that a URL names, and how to connect to one of them.
 
 use std::error::Error;
-use std::path::PathBuf;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use async_nats::{ConnectOptions, ServerAddr};
+use async_nats::{ConnectError, ConnectErrorKind, ConnectOptions, ServerAddr};
+use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::{self, PemObject};
-use rustls::{ClientConfig, RootCertStore};
 
-use super::api::{MESSAGE_BYTES_MAX, wrong_setting};
-use super::calls::Calls;
-use super::session::Session;
-use crate::base::tls;
+use super::api::{self, wrong_setting};
+use super::calls::{Calls, Learned, Peer};
+use super::host::Host;
+use super::login::{self, Login};
+use super::session::{Session, transient};
+use super::tls::{self, Tls};
 use crate::engine::now;
 use crate::journal::error::StreamRefusal;
-use crate::journal::stream::server_calls::{Attempt, Connection, Failure, Servers};
+use crate::journal::stream::server_calls::{
+    Attempt, Connection, Failure, PIECE_BYTES, Servers, TIMEOUT,
+};
 
 const NAME_BYTES_MAX: usize = 128;
 
-/// It has no `Debug`, because of the password.
+/// It has no `Debug`, because of the secrets.
 #[derive(Clone)]
 pub(in crate::journal::stream) struct Cluster {
     /// The URL without user and password.
     pub(in crate::journal::stream) shown: Arc<str>,
-    pub(in crate::journal::stream) user: Option<String>,
-    pub(in crate::journal::stream) password: String,
-    pub(in crate::journal::stream) roots: Option<PathBuf>,
-    addresses: Vec<ServerAddr>,
-    name: String,
+    pub(in crate::journal::stream) login: Login,
+    pub(in crate::journal::stream) tls: Tls,
+    pub(in crate::journal::stream) domain: Option<String>,
+    /// The limit of a new stream.
+    pub(in crate::journal::stream) bytes_max: Option<u64>,
+    pub(in crate::journal::stream) learned: Arc<Mutex<Learned>>,
+    hosts: Vec<Arc<Host>>,
+    pub(super) name: String,
     /// The zero of the monotonic clock.
     origin: Instant,
 }
@@ -50,83 +55,133 @@ impl Cluster {
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
         let (hosts, name) = rest.split_once('/').ok_or("names no stream")?;
 
-        let consists_of = |text: &str, signs: &str| {
-            !text.is_empty()
-                && text.chars().all(|it| it.is_ascii_alphanumeric() || signs.contains(it))
-        };
         if !consists_of(name, "-_") || name.len() > NAME_BYTES_MAX {
             return Err("needs a name of 1 to 128 letters, digits, `-` and `_`");
         }
-        let address = |host| {
-            format!("{scheme}://{host}").parse().ok().filter(|_| consists_of(host, "-_.:[]"))
+        let host = |text| {
+            let address = format!("nats://{text}").parse::<ServerAddr>().ok();
+            address
+                .filter(|_| consists_of(text, "-_.:[]"))
+                .map(|it| Host::new(it.host(), it.port()))
         };
-        let addresses = hosts.split(',').map(address).collect::<Option<_>>();
+        let hosts = hosts.split(',').map(host).collect::<Option<_>>();
 
         let decoded = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
         Ok(Self {
             shown: format!("{scheme}://{rest}").into(),
-            user: (!user.is_empty()).then(|| decoded(user)),
-            password: decoded(password),
-            roots: None,
-            addresses: addresses.ok_or("has a wrong host or port")?,
+            login: Login {
+                user: (!user.is_empty()).then(|| decoded(user)),
+                password: decoded(password),
+                ..Login::default()
+            },
+            tls: Tls { is_in_url: scheme == "tls", ..Tls::default() },
+            domain: None,
+            bytes_max: None,
+            learned: Arc::default(),
+            hosts: hosts.ok_or("has a wrong host or port")?,
             name: name.into(),
             origin: now(),
         })
     }
 
-    /// The client's own settings would panic in a program that has two providers of algorithms.
-    fn tls(&self) -> Result<ClientConfig, Box<dyn Error>> {
-        let mut roots = RootCertStore::empty();
-        if let Some(file) = &self.roots {
-            let text = std::fs::read(file).map_err(pem::Error::Io);
-            let read = text.and_then(|text| {
-                tls::certificates(CertificateDer::pem_slice_iter(&tls::separate_sections(&text)))
-            });
-            roots.add_parsable_certificates(
-                read.map_err(|error| format!("cannot read {file:?}: {}", tls::explain(&error)))?,
-            );
-        } else {
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    fn connect_to(&self, peer: Peer, options: ConnectOptions, timeout: Duration) -> Attempt<Calls> {
+        let connected = Session::connect(&url_of(&peer), options, timeout);
+        if matches!(connected, Err(Failure::Timeout)) && self.awaits_tls_first(&peer, timeout) {
+            return Err(Failure::Refused(tls::awaited_first()));
         }
-        let builder = ClientConfig::builder_with_provider(tls::provider().into());
-        Ok(builder
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots)
-            .with_no_client_auth())
-    }
-}
+        let (session, client) = connected?.map_err(|error| self.explain(&peer, &error))?;
+        self.learned.lock().has_connected = true;
 
-impl Servers for Cluster {
-    fn addresses(&self) -> usize {
-        self.addresses.len()
-    }
-
-    fn connect(&self, address: usize, timeout: Duration) -> Attempt<Box<dyn Connection>> {
-        let address = &self.addresses[address];
-        let mut options = ConnectOptions::new().name("mainspring");
-        if let Some(user) = &self.user {
-            options = options.user_and_password(user.clone(), self.password.clone());
-        }
-        if address.tls_required() || self.roots.is_some() {
-            let tls = self
-                .tls()
-                .map_err(|cause| Failure::Refused(StreamRefusal::Tls(cause.to_string())))?;
-            options = options.require_tls(true).tls_client_config(tls);
-        }
-
-        let (session, client) = Session::connect(address, options, timeout)?;
         let version = client.server_info().version;
         if version.split('.').map_while(|it| it.parse::<u32>().ok()).lt([2, 15]) {
             return Err(Failure::Refused(StreamRefusal::OldServer(
                 version.escape_debug().collect(),
             )));
         }
-        if client.max_payload() < MESSAGE_BYTES_MAX {
-            return Err(wrong_setting(format!(
-                "a server's `max_payload` is below {MESSAGE_BYTES_MAX}"
-            )));
+        Ok(Calls::new(self, peer, session, client, timeout))
+    }
+
+    /// Whether a silent server answers a handshake. Only that tells it from a frozen one.
+    ///
+    /// After any connect has succeeded, the settings are right, and a frozen server must not cost a second timeout.
+    fn awaits_tls_first(&self, peer: &Peer, timeout: Duration) -> bool {
+        if self.tls.is_first || self.learned.lock().has_connected {
+            return false;
         }
-        Ok(Box::new(Calls::new(self.name.clone(), session, client, timeout)))
+        let tls = Tls { is_first: true, ..self.tls.clone() };
+        let Ok(options) = tls.add_to(ConnectOptions::new(), &peer.host.name) else { return false };
+        Session::connect(&url_of(peer), options, timeout)
+            .is_ok_and(|connected| connected.err().is_none_or(|error| tls::has_begun(&error)))
+    }
+
+    fn explain(&self, peer: &Peer, error: &ConnectError) -> Failure {
+        let cause = error.source().unwrap_or(error);
+        match error.kind() {
+            ConnectErrorKind::Authentication => Failure::Refused(login::damaged_seed()),
+            ConnectErrorKind::AuthorizationViolation => {
+                Failure::Refused(self.login.refusal(self.tls.identity.is_some()))
+            }
+            ConnectErrorKind::TimedOut => Failure::Timeout,
+            _ => (tls::refusal_in(error).map(Failure::Refused))
+                .or_else(|| api::exceeded_limit(&cause))
+                .unwrap_or_else(|| {
+                    transient(format_args!("{}:{}: {cause}", peer.host.name, peer.address.port()))
+                }),
+        }
+    }
+}
+
+fn consists_of(text: &str, signs: &str) -> bool {
+    !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || signs.contains(it))
+}
+
+fn url_of(Peer { host, address }: &Peer) -> String {
+    match address {
+        // A URL cannot name the interface of a link-local address.
+        SocketAddr::V6(it) if it.scope_id() != 0 => format!("nats://{}:{}", host.name, it.port()),
+        _ => format!("nats://{address}"),
+    }
+}
+
+impl Servers for Cluster {
+    fn addresses(&self) -> usize {
+        self.hosts.len()
+    }
+
+    /// Gives each address of the host the whole timeout.
+    fn connect(&self, address: usize, timeout: Duration) -> Attempt<Box<dyn Connection>> {
+        let is_token =
+            |it: &str| !it.is_empty() && !it.contains(|c: char| c <= ' ' || ".*>".contains(c));
+        if !self.domain.as_deref().is_none_or(is_token) {
+            return Err(wrong_setting("a domain is one word, without `.`, `*` and `>`"));
+        }
+
+        // The other hosts are looked up in time, since the name server may fail together with this one.
+        self.hosts.iter().for_each(Host::look_up);
+        let host = &self.hosts[address];
+        let options = self.login.add_to(ConnectOptions::new().name("mainspring"));
+        let options =
+            options.and_then(|it| self.tls.add_to(it, &host.name)).map_err(Failure::Refused)?;
+
+        let mut failures = Vec::new();
+        for address in host.addresses(TIMEOUT)? {
+            match self.connect_to(Peer { host: host.clone(), address }, options.clone(), timeout) {
+                Ok(calls) => return Ok(Box::new(calls)),
+                Err(failure) => failures.push(failure),
+            }
+            host.note_failure(address);
+        }
+        // A refusal says the most, and an address at which nothing listens says the least.
+        let weight = |failure: &Failure| match failure {
+            Failure::Transient(_) | Failure::NoLeader => 0,
+            Failure::Timeout => 1,
+            Failure::Refused(_) | Failure::RefusedForNow(_) => 2,
+        };
+        Err(failures.into_iter().max_by_key(weight).expect("the host has an address"))
+    }
+
+    fn piece_bytes(&self) -> usize {
+        self.learned.lock().piece_bytes.unwrap_or(PIECE_BYTES)
     }
 
     fn monotonic(&self) -> Duration {

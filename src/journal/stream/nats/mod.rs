@@ -5,12 +5,20 @@
 //! |---|---|
 //! | `api` | the subjects, settings and answers of JetStream; without I/O |
 //! | `session` | a client with the runtime that drives it |
-//! | `calls` | each call as a request; the consumer |
-//! | `cluster` | the URL, the login and TLS |
+//! | `consumer` | the pulls of a mirror |
+//! | `calls` | each call as a request |
+//! | `host` | the addresses of a name |
+//! | `login`, `tls` | what the client shows and trusts, and the words for a refusal |
+//! | `cluster` | the URL, and a connect |
 
 mod api;
 mod calls;
 mod cluster;
+mod consumer;
+mod host;
+mod login;
 mod session;
+mod tls;
 
 pub(super) use cluster::Cluster;
+pub(super) use login::KeyFile;

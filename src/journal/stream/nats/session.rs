@@ -3,16 +3,14 @@
 //! The caller's thread drives the runtime during each call, so a block crosses no further thread. Dropping the runtime
 //! ends all tasks of the client, and so it never reconnects, or sends an old request.
 
-use std::error::Error;
 use std::time::Duration;
-use std::{io, panic, thread};
+use std::{panic, thread};
 
-use async_nats::{
-    Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, ServerAddr, ServerError,
-};
+use async_nats::{Client, ConnectError, ConnectOptions, Event, ServerError};
 use tokio::runtime::{self, Handle, Runtime};
 use tokio::sync::mpsc;
 
+use super::api;
 use crate::journal::error::StreamRefusal;
 use crate::journal::stream::server_calls::{Attempt, Failure};
 
@@ -28,11 +26,12 @@ pub(super) struct Session {
 }
 
 impl Session {
+    /// The inner error is the client's.
     pub(super) fn connect(
-        address: &ServerAddr,
+        url: &str,
         options: ConnectOptions,
         timeout: Duration,
-    ) -> Attempt<(Self, Client)> {
+    ) -> Attempt<Result<(Self, Client), ConnectError>> {
         let runtime = runtime::Builder::new_current_thread()
             .enable_io()
             .enable_time()
@@ -51,11 +50,8 @@ impl Session {
                 }
                 async {}
             });
-        let connecting = async {
-            options.connect(address).await.map_err(|error| not_connected(address, &error))
-        };
-        let client = session.run(within(timeout, connecting))?;
-        Ok((session, client))
+        let connected = session.run(within(timeout, async { Ok(options.connect(url).await) }))?;
+        Ok(connected.map(|client| (session, client)))
     }
 
     /// Runs a call of the client, unless the connection fails before.
@@ -84,7 +80,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        // A plain drop would wait for the lookup of a name, and would panic in a task.
+        // A plain drop would panic in a task.
         self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
     }
 }
@@ -103,36 +99,10 @@ fn failure_in(event: Event) -> Option<Failure> {
         {
             Some(Failure::Refused(StreamRefusal::Permission(text)))
         }
-        Event::ServerError(error) => Some(transient(error)),
+        Event::ServerError(error) => {
+            Some(api::exceeded_limit(&error).unwrap_or_else(|| transient(error)))
+        }
         Event::Disconnected | Event::Closed => Some(transient("the connection has closed")),
         _ => None,
-    }
-}
-
-fn not_connected(address: &ServerAddr, error: &ConnectError) -> Failure {
-    let cause = error.source().unwrap_or(error);
-    let kind = cause.downcast_ref::<io::Error>().map(io::Error::kind);
-    // A server that ends in the middle of a handshake has refused nothing.
-    let is_cut = matches!(
-        kind,
-        Some(
-            io::ErrorKind::UnexpectedEof
-                | io::ErrorKind::ConnectionReset
-                | io::ErrorKind::BrokenPipe
-        )
-    );
-    let is_invalid = cause
-        .downcast_ref::<io::Error>()
-        .and_then(io::Error::get_ref)
-        .is_some_and(|it| it.is::<rustls::Error>());
-    match error.kind() {
-        ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
-            Failure::Refused(StreamRefusal::Login)
-        }
-        ConnectErrorKind::TimedOut => Failure::Timeout,
-        it if is_invalid || it == ConnectErrorKind::Tls && !is_cut => {
-            Failure::Refused(StreamRefusal::Tls(cause.to_string()))
-        }
-        _ => transient(format_args!("{}:{}: {cause}", address.host(), address.port())),
     }
 }

@@ -1,0 +1,135 @@
+//! The temporary pull consumer through which a mirror reads.
+//!
+//! Direct gets would be simpler, but any replica answers them: they are stale, and keep going to a frozen server.
+
+use std::time::Duration;
+
+use async_nats::{Client, Message, StatusCode, Subscriber};
+use bytes::Bytes;
+use futures_util::{FutureExt, StreamExt};
+use serde_json::{Value, json};
+
+use super::session::{transient, within};
+use crate::engine::now;
+use crate::journal::stream::server_calls::{Attempt, PULL_TIME};
+
+/// What a request asks for. Each other answer queues behind that, so the larger size is only for a fast link.
+const PULL_BYTES_MIN: usize = 600 << 10;
+const PULL_BYTES_MAX: usize = 4 << 20;
+/// The servers remove a consumer that gets no pull for so long.
+pub(super) const CONSUMER_LIFE: Duration = Duration::from_secs(10);
+
+/// Returns the settings of a consumer that begins at an index. `limits` are the stream's `consumer_limits`.
+pub(super) fn settings(name: &str, index: u64, limits: &Value) -> Value {
+    json!({
+        "name": name,
+        "deliver_policy": "by_start_sequence",
+        "opt_start_seq": index,
+        "ack_policy": "none",
+        "num_replicas": 1,
+        "mem_storage": true,
+        "inactive_threshold": at_most(CONSUMER_LIFE.as_nanos() as u64, &limits["inactive_threshold"]),
+    })
+}
+
+/// A limit that is missing, zero or negative is none.
+fn at_most(wanted: u64, limit: &Value) -> u64 {
+    limit.as_u64().filter(|it| *it > 0).map_or(wanted, |limit| limit.min(wanted))
+}
+
+pub(super) struct Consumer {
+    /// The subject of its pulls.
+    subject: String,
+    /// Its settings, to which the servers have added their limits.
+    settings: Value,
+    inbox: String,
+    messages: Subscriber,
+    /// What the open request may still bring. Zero if none is open.
+    bytes_left: usize,
+}
+
+impl Consumer {
+    pub(super) async fn subscribe(
+        client: &Client,
+        subject: String,
+        settings: Value,
+    ) -> Attempt<Self> {
+        let inbox = client.new_inbox();
+        let messages = client.subscribe(inbox.clone()).await.map_err(transient)?;
+        Ok(Self { subject, settings, inbox, messages, bytes_left: 0 })
+    }
+
+    /// Returns when the request has ended, or all messages of the stream have come. The timeout is for each message.
+    pub(super) async fn pull(
+        &mut self,
+        client: &Client,
+        prefix: &str,
+        timeout: Duration,
+        pulled: &mut Vec<Bytes>,
+    ) -> Attempt {
+        let began = now();
+        if self.bytes_left == 0 {
+            within(timeout, self.request(client, PULL_BYTES_MIN)).await?;
+        }
+        let mut has_more = true;
+        while self.bytes_left > 0 {
+            // An exhausted budget would hide the messages that have arrived.
+            let message = match tokio::task::unconstrained(self.messages.next()).now_or_never() {
+                Some(message) => message,
+                None if has_more => within(timeout, self.messages.next().map(Ok)).await?,
+                None => return Ok(()),
+            };
+            let message = message.ok_or_else(|| transient("the connection has closed"))?;
+            if message.subject.starts_with(prefix) {
+                self.bytes_left = self.bytes_left.saturating_sub(message.length);
+                has_more = has_more_behind(&message);
+                pulled.push(message.payload);
+            } else {
+                check_end_of_request(&message)?;
+                self.bytes_left = 0;
+            }
+        }
+
+        // On a link that brings the larger size within a second, the server reads on while the mirror writes.
+        let bytes: usize = pulled.iter().map(Bytes::len).sum();
+        if has_more && bytes as f64 / (now() - began).as_secs_f64() > PULL_BYTES_MAX as f64 {
+            within(timeout, self.request(client, PULL_BYTES_MAX)).await?;
+        }
+        Ok(())
+    }
+
+    async fn request(&mut self, client: &Client, bytes: usize) -> Attempt {
+        let bytes = at_most(bytes as u64, &self.settings["max_bytes"]);
+        let body = json!({
+            // Unless the servers have a limit, only the bytes and the time end a request.
+            "batch": at_most(bytes, &self.settings["max_batch"]),
+            "max_bytes": bytes,
+            "expires": at_most(PULL_TIME.as_nanos() as u64, &self.settings["max_expires"]),
+        });
+        let sent = client.publish_with_reply(
+            self.subject.clone(),
+            self.inbox.clone(),
+            body.to_string().into(),
+        );
+        sent.await.map_err(transient)?;
+        self.bytes_left = bytes as usize;
+        client.flush().await.map_err(transient)
+    }
+}
+
+/// The subject for a message's acknowledgement ends with the count of the further messages.
+fn has_more_behind(message: &Message) -> bool {
+    message.reply.as_ref().is_some_and(|subject| !subject.ends_with(".0"))
+}
+
+/// Fails unless a status says that the time, the bytes or the count of a request are used up.
+fn check_end_of_request(message: &Message) -> Attempt {
+    let text = message.description.as_deref().unwrap_or("it is gone");
+    if message.status == Some(StatusCode::TIMEOUT)
+        || ["Message Size Exceeds MaxBytes", "Batch Completed"].contains(&text)
+    {
+        Ok(())
+    } else {
+        Err(transient(format_args!("the consumer has failed: {text}")))
+    }
+}
