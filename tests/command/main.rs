@@ -4,6 +4,8 @@
 
 mod demo;
 mod journal;
+#[path = "../support/namespaces.rs"]
+mod namespaces;
 #[path = "../support/nats.rs"]
 mod nats;
 mod node;

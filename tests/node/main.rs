@@ -21,6 +21,9 @@ mod mesh;
 #[cfg(feature = "openmetrics")]
 mod metrics;
 mod monitors;
+#[cfg(target_os = "linux")]
+#[path = "../support/namespaces.rs"]
+mod namespaces;
 mod promises;
 mod receivers;
 mod refusals;

@@ -1,37 +1,19 @@
 //! Which address a node states. Each test runs again in a network namespace of its own, which has no default route.
 
 use std::net::SocketAddr;
-use std::process::Command;
 
 use mainspring::node::{Builder, Event, Node};
 
-use crate::skipped::skip;
+use crate::namespaces::is_in_own_network;
 use crate::support::{CHILDREN, Nodes, connect, start, wait_for};
 
-const INSIDE: &str = "MAINSPRING_IN_NAMESPACE";
 const IPV4: &str = "ip address add 192.0.2.7/32 dev lo";
 const IPV6: &str = "ip address add 2001:db8::7/128 dev lo nodad";
 
 /// Returns true inside the namespace. Outside, it runs the calling test there.
 fn is_inside(setup: &[&str]) -> bool {
-    if std::env::var_os(INSIDE).is_some() {
-        return true;
-    }
     let _children = CHILDREN.read();
-    let run = |then: &str| {
-        let script = format!("ip link set lo up; {}; {then}", setup.join("; "));
-        let mut command = Command::new("unshare");
-        command.args(["--map-root-user", "--net", "sh", "-ec", &script]).env(INSIDE, "yes");
-        command.arg(std::env::current_exe().unwrap()).arg(std::thread::current().name().unwrap());
-        command.output()
-    };
-    if run("").is_ok_and(|output| output.status.success()) {
-        let output = String::from_utf8(run(r#"exec "$0" --exact "$1""#).unwrap().stdout).unwrap();
-        assert!(output.contains(" 1 passed"), "{output}");
-    } else {
-        skip("a test of routes (this user cannot make such a network namespace)");
-    }
-    false
+    is_in_own_network(setup)
 }
 
 /// Every name has these addresses.

@@ -8,6 +8,8 @@
 mod disk;
 #[path = "../support/effort.rs"]
 mod effort;
+#[path = "../support/namespaces.rs"]
+mod namespaces;
 #[path = "../support/nats.rs"]
 mod nats;
 #[path = "../support/ports.rs"]
@@ -30,4 +32,5 @@ mod mirrors;
 mod real;
 mod released;
 mod simulation;
+mod snapshots;
 mod takeovers;

@@ -95,6 +95,11 @@ impl Stored {
             .take_while(move |(index, _)| **index <= last)
     }
 
+    /// Returns the labels of the messages that are not purged.
+    pub(crate) fn labels_left(&self) -> impl Iterator<Item = Label> {
+        self.between(0, u64::MAX).map(|(_, (label, _))| *label)
+    }
+
     /// Asserts that each message follows the one before it, and that no writer has stored anything behind a rival.
     pub(crate) fn assert_one_chain(&self) {
         let (mut runs, mut before) = (Vec::new(), 0);
@@ -150,6 +155,8 @@ pub(crate) struct RouteState {
     /// A call with a shorter timeout gets no answer.
     pub(crate) transfer_time: Duration,
     pub(crate) clock: Duration,
+    /// In place of [`PIECE`].
+    pub(crate) piece_bytes: Option<usize>,
 }
 
 /// One machine's route to the stream.
@@ -192,7 +199,7 @@ impl Servers for Route {
     }
 
     fn piece_bytes(&self) -> usize {
-        PIECE
+        self.state.lock().piece_bytes.unwrap_or(PIECE)
     }
 
     fn monotonic(&self) -> Duration {

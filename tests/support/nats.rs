@@ -1,4 +1,4 @@
-//! Servers of NATS with JetStream, on 127.0.0.1. The tests, the example `exchange` and `cargo perf journal` use them.
+//! Servers of NATS with JetStream, for the tests, the example `exchange` and `cargo perf journal`.
 
 #![allow(dead_code, reason = "each program needs only some of it")]
 
@@ -29,9 +29,24 @@ pub(crate) fn program() -> Option<PathBuf> {
     [named, unpacked, Some("nats-server".into())].into_iter().flatten().find(is_usable)
 }
 
+/// Where a server runs: on the loopback interface, or in a network namespace of a test.
+#[derive(Clone)]
+pub(crate) struct Host {
+    pub(crate) ip: String,
+    /// The words in front of its command.
+    pub(crate) launcher: Vec<String>,
+}
+
+impl Host {
+    pub(crate) fn at(ip: &str) -> Self {
+        Self { ip: ip.into(), launcher: Vec::new() }
+    }
+}
+
 /// One server. A drop kills it.
 pub(crate) struct Server {
     program: PathBuf,
+    host: Host,
     folder: PathBuf,
     pub(crate) address: String,
     pub(crate) monitor: String,
@@ -43,7 +58,8 @@ impl Server {
     pub(crate) fn start(&mut self) -> io::Result<()> {
         if self.child.is_none() {
             let log = File::options().create(true).append(true).open(self.folder.join("log"))?;
-            let mut command = Command::new(&self.program);
+            let mut command = Command::new("env");
+            command.args(&self.host.launcher).arg(&self.program);
             command.arg("--config").arg(self.settings()).stdin(Stdio::null()).stdout(Stdio::null());
             self.child = Some(command.stderr(log).spawn()?);
         }
@@ -60,7 +76,12 @@ impl Server {
         self.child.as_ref().expect("the server runs")
     }
 
-    pub(crate) fn settings(&self) -> PathBuf {
+    /// Changes a part of the settings, for the next start.
+    pub(crate) fn replace_setting(&self, old: &str, new: &str) -> io::Result<()> {
+        fs::write(self.settings(), fs::read_to_string(self.settings())?.replace(old, new))
+    }
+
+    fn settings(&self) -> PathBuf {
         self.folder.join("settings")
     }
 
@@ -91,12 +112,18 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts so many servers below a folder, each with these further settings, and waits until they are ready.
+    /// Starts so many servers on 127.0.0.1, each with these further settings, and waits until they are ready.
+    ///
+    /// The settings may have a `jetstream` of their own, with `store_dir: $DISK`.
     pub(crate) fn start(folder: &Path, count: usize, further: &str) -> io::Result<Self> {
+        Self::start_on(folder, &vec![Host::at("127.0.0.1"); count], further)
+    }
+
+    pub(crate) fn start_on(folder: &Path, hosts: &[Host], further: &str) -> io::Result<Self> {
         let program = program().ok_or_else(|| io::Error::other(LACK))?;
         let mut attempts = 1..3;
         loop {
-            match Self::try_start(&program, folder, count, further) {
+            match Self::try_start(&program, folder, hosts, further) {
                 // Another program may have taken one of the ports.
                 Err(_) if attempts.next().is_some() => {}
                 result => return result,
@@ -104,18 +131,19 @@ impl Cluster {
         }
     }
 
-    fn try_start(program: &Path, folder: &Path, count: usize, further: &str) -> io::Result<Self> {
-        let address = || format!("127.0.0.1:{}", free_port());
-        let routes = Vec::from_iter((0..count).map(|_| address()));
+    fn try_start(program: &Path, folder: &Path, hosts: &[Host], further: &str) -> io::Result<Self> {
+        let address = |host: &Host| format!("{}:{}", host.ip, free_port());
+        let routes = Vec::from_iter(hosts.iter().map(address));
         let mut cluster = Self { servers: Vec::new() };
-        for (index, route) in routes.iter().enumerate() {
+        for (index, (host, route)) in hosts.iter().zip(&routes).enumerate() {
             let folder = folder.join(format!("n{index}"));
             fs::create_dir_all(&folder)?;
             let mut server = Server {
                 program: program.into(),
+                host: host.clone(),
                 folder,
-                address: address(),
-                monitor: address(),
+                address: address(host),
+                monitor: address(host),
                 child: None,
             };
 
@@ -127,10 +155,10 @@ impl Cluster {
             )?;
             writeln!(
                 settings,
-                "jetstream {{ store_dir: {:?}, sync_interval: always }}\n{further}",
+                "DISK: {:?}\njetstream {{ store_dir: $DISK, sync_interval: always }}\n{further}",
                 server.disk()
             )?;
-            if count > 1 {
+            if hosts.len() > 1 {
                 let urls = Vec::from_iter(
                     routes.iter().filter(|it| *it != route).map(|it| format!("nats://{it}")),
                 );

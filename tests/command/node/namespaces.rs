@@ -1,52 +1,24 @@
 //! Two machines: network namespaces that the test makes, with a link between them and no other.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
 use mainspring::node::Secret;
 
 use super::{Running, User, text};
+use crate::namespaces::Namespace;
 use crate::skipped::skip;
 
-/// A network namespace without a name. It ends with its processes.
-struct Machine(Running);
-
-impl Machine {
-    fn new() -> Option<Self> {
-        let mut command = Command::new("unshare");
-        command.args(["--net", "sh", "-c", "echo; exec cat"]).stderr(Stdio::null());
-        let mut holder =
-            Running(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().ok()?);
-        // The line comes from within the namespace.
-        holder.0.stdout.as_mut()?.read_exact(&mut [0]).ok()?;
-        Some(Self(holder))
-    }
-
-    fn id(&self) -> String {
-        self.0.0.id().to_string()
-    }
-
-    fn command(&self) -> Command {
-        let mut command = Command::new("nsenter");
-        command.args(["--net", "--target", &self.id()]);
-        command
-    }
-
-    fn run(&self, script: &str) -> Option<()> {
-        self.command().args(["sh", "-ec", script]).output().ok()?.status.success().then_some(())
-    }
-
-    fn start(&self, secret: &Secret, args: &str) -> Running {
-        let mut command = self.command();
-        // The process ends in time even if the test does not.
-        command.args(["timeout", "120", env!("CARGO_BIN_EXE_mainspring")]).args(args.split(' '));
-        command.env("MAINSPRING_SECRET", secret.to_string());
-        Running(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap())
-    }
+fn start(machine: &Namespace, secret: &Secret, args: &str) -> Running {
+    let mut command = machine.command();
+    // The process ends in time even if the test does not.
+    command.args(["timeout", "120", env!("CARGO_BIN_EXE_mainspring")]).args(args.split(' '));
+    command.env("MAINSPRING_SECRET", secret.to_string());
+    Running(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap())
 }
 
-fn two_machines() -> Option<(Machine, Machine)> {
-    let (one, two) = (Machine::new()?, Machine::new()?);
+fn two_machines() -> Option<(Namespace, Namespace)> {
+    let (one, two) = (Namespace::new()?, Namespace::new()?);
     one.run(&format!("ip link add wire type veth peer name wire netns {}", two.id()))?;
     one.run("ip address add 192.0.2.1/24 dev wire; ip link set wire up")?;
     two.run("ip address add 192.0.2.2/24 dev wire; ip link set wire up")?;
@@ -96,8 +68,9 @@ fn lines_reach_another_machine_over_a_cut_and_a_lossy_link() {
         return skip("the test across network namespaces (this user cannot make them)");
     };
     let secret = Secret::generate();
-    let mut subscriber = two.start(&secret, "subscribe lines --count 3001 --listen 192.0.2.2:7001");
-    let mut publisher = one.start(&secret, "publish lines --join 192.0.2.2:7001");
+    let mut subscriber =
+        start(&two, &secret, "subscribe lines --count 3001 --listen 192.0.2.2:7001");
+    let mut publisher = start(&one, &secret, "publish lines --join 192.0.2.2:7001");
     let mut input = publisher.0.stdin.take().unwrap();
     let mut output = BufReader::new(subscriber.0.stdout.take().unwrap()).lines();
     let mut pass = |lines: std::ops::Range<u32>, meanwhile: &str| {

@@ -1,4 +1,6 @@
-//! Three servers and three processes of a service go through one fault after the other. `cargo faults` tries 200.
+//! Three servers and three processes of a service go through one fault after the other.
+//!
+//! `cargo faults` tries 200 failures of processes and disks, and `cargo partitions` tries 40 cuts of the network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader};
@@ -10,8 +12,10 @@ use std::{env, fs, thread};
 
 use mainspring::journal::{self, Reader};
 
+use super::network::{Network, Partition, Roles};
 use super::service::{self, Event, Order, SNAPSHOT_EVERY};
 use super::{Site, has_server};
+use crate::namespaces::is_in_own_network;
 use crate::resumption::Journal;
 use crate::signals::send_signal;
 use crate::support::drain;
@@ -40,6 +44,7 @@ enum Fault {
     LeaderAndWriterAreKilled,
     TwoServersAreKilled,
     AllServersAreKilled,
+    Cut(Partition),
 }
 
 use Fault::*;
@@ -77,6 +82,8 @@ impl Drop for Process {
 struct Round {
     machines: [Option<Process>; 3],
     site: Site,
+    /// None if all processes share the loopback interface.
+    network: Option<Network>,
     lives: u64,
     reports: mpsc::Sender<(u64, Instant, Event)>,
     events: mpsc::Receiver<(u64, Instant, Event)>,
@@ -96,7 +103,11 @@ impl Round {
         {
             self.lives += 1;
             let (life, url) = (self.lives, self.site.cluster.url("quotes"));
-            let mut command = Command::new(env::current_exe().unwrap());
+            let mut command = match &self.network {
+                Some(network) => network.command_on_machine(index),
+                None => Command::new("env"),
+            };
+            command.arg(env::current_exe().unwrap());
             command.env(
                 CHILD,
                 format!("{life} {url} {}", self.site.folder(&index.to_string()).display()),
@@ -175,6 +186,13 @@ impl Round {
         send_signal(&self.machines[machine].as_ref().unwrap().child, "CONT");
     }
 
+    /// Keeps the network cut until the service has gone on for more than a lease.
+    fn partition(&mut self, partition: Partition, roles: Roles) {
+        self.network.as_mut().unwrap().cut(partition, roles);
+        self.go_on(6 * SNAPSHOT_EVERY);
+        self.network.as_mut().unwrap().mend();
+    }
+
     fn suffer(&mut self, fault: Fault, rng: &mut fastrand::Rng) {
         self.go_on(rng.u64(1..SNAPSHOT_EVERY));
         let writer = |it: &Self| it.machine_of(it.newest?.0.life);
@@ -216,9 +234,11 @@ impl Round {
                 (any..any + count).for_each(|server| servers[server % 3].kill());
                 self.site.heal();
             }
+            Cut(partition) => self.partition(partition, Roles { leader, writer, standby }),
         }
         self.go_on(5);
-        if matches!(fault, WriterIsFrozen | WriterCloses) {
+        let is_replaced = self.newest.unwrap().0.life != life;
+        if is_replaced || matches!(fault, WriterIsFrozen | WriterCloses) {
             self.run_until(|it| it.machine_of(life).is_none());
         }
         self.site.heal();
@@ -274,10 +294,18 @@ fn book_in(folder: &Path) -> Vec<Order> {
 
 /// Returns how many orders were stored.
 fn run_round(seed: usize, faults: &[Fault]) -> usize {
+    let network = matches!(faults[0], Cut(_)).then(|| Network::new(seed as u8));
+    let site = match &network {
+        Some(network) => Site::on(&network.servers(), "").unwrap(),
+        None => Site::bare(3, "").unwrap(),
+    };
+    site.stream.create(site.folder("first"), 3).unwrap();
+
     let (reports, events) = mpsc::channel();
     let mut round = Round {
         machines: Default::default(),
-        site: Site::start(3).unwrap(),
+        site,
+        network,
         lives: 0,
         reports,
         events,
@@ -299,12 +327,24 @@ fn no_fault_loses_or_doubles_a_confirmed_record() {
         };
         return service::run(life.parse().unwrap(), url, folder.as_ref());
     }
-    let asked = env::var("MAINSPRING_FAULTS").ok().map(|it| it.parse().unwrap());
+    run_rounds(&FAULTS, "MAINSPRING_FAULTS", 4);
+}
+
+#[test]
+fn no_partition_loses_or_doubles_a_confirmed_record() {
+    if is_in_own_network(&Network::SETUP) {
+        run_rounds(&Partition::ALL.map(Cut), "MAINSPRING_PARTITIONS", 1);
+    }
+}
+
+/// Tries as many faults as a variable says, or else the first ones.
+fn run_rounds(kinds: &[Fault], variable: &str, first: usize) {
+    let asked = env::var(variable).ok().map(|it| it.parse().unwrap());
     if !has_server() {
         return assert!(asked.is_none(), "a long run needs a server");
     }
 
-    let mut faults = Vec::from_iter(FAULTS.into_iter().cycle().take(asked.unwrap_or(4)));
+    let mut faults = Vec::from_iter(kinds.iter().copied().cycle().take(asked.unwrap_or(first)));
     fastrand::Rng::with_seed(1).shuffle(&mut faults);
     let passed = Journal::open(faults.chunks(ROUND).len()).unwrap();
     let open = faults

@@ -1,21 +1,25 @@
 //! Tests on real servers and real disks. Without a server, each one says that it is skipped.
 
+mod connections;
 mod failures;
 mod faults;
+mod limits;
+mod network;
 mod refusals;
 mod service;
+mod space;
 mod uploads;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use mainspring::journal::{Mirror, Stream};
+use mainspring::journal::{Error, Mirror, Stream, StreamRefusal};
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::machine::writer_of;
-use crate::nats::{self, Cluster};
+use crate::nats::{self, Cluster, Host};
 use crate::signals::send_signal;
 use crate::skipped::skip;
 use crate::support::{LONG, Running};
@@ -36,11 +40,23 @@ fn has_server() -> bool {
     has_server
 }
 
+#[track_caller]
+fn reason_of<T>(result: Result<T, Error>) -> StreamRefusal {
+    match result.map(drop) {
+        Err(Error::Stream { reason, .. }) => reason,
+        other => panic!("{other:?}"),
+    }
+}
+
 impl Site {
     /// Starts servers with further settings, and without a stream.
     fn bare(servers: usize, settings: &str) -> Option<Self> {
+        Self::on(&vec![Host::at("127.0.0.1"); servers], settings)
+    }
+
+    fn on(hosts: &[Host], settings: &str) -> Option<Self> {
         let root = has_server().then(tempfile::tempdir)?.unwrap();
-        let cluster = Cluster::start(root.path(), servers, settings).unwrap();
+        let cluster = Cluster::start_on(root.path(), hosts, settings).unwrap();
         Some(Self { stream: Stream::at(&cluster.url("quotes")).unwrap(), cluster, root })
     }
 

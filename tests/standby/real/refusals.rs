@@ -4,20 +4,12 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::{fs, thread};
 
-use mainspring::journal::{Error, Mirror, Stream, StreamRefusal};
+use mainspring::journal::{Mirror, Stream, StreamRefusal};
 use serde_json::{Value, json};
 
-use super::Site;
+use super::{Site, reason_of};
 use crate::machine::finish;
 use crate::support::message;
-
-#[track_caller]
-fn reason_of<T>(result: Result<T, Error>) -> StreamRefusal {
-    match result.map(drop) {
-        Err(Error::Stream { reason, .. }) => reason,
-        other => panic!("{other:?}"),
-    }
-}
 
 #[test]
 fn a_deleted_stream_is_an_error_until_a_folder_restores_it() {
@@ -95,9 +87,13 @@ fn tls_and_a_login_work_and_each_wrong_part_is_named() {
         let permissions = json!({"publish": subjects, "subscribe": "_INBOX.>"});
         json!({"user": name, "password": "p@ss", "permissions": permissions})
     };
+    // These are the subjects that the manual names.
+    let (stream, consumer) = ("$JS.API.STREAM.*.quotes", "$JS.API.CONSUMER.*.quotes.*");
+    let of_mirror =
+        ["$JS.API.STREAM.MSG.GET.quotes", "$JS.API.CONSUMER.MSG.NEXT.quotes.*", consumer];
     let users = json!([
-        user("writer", &["$JS.API.>", "mainspring.quotes.>"]),
-        user("reader", &["$JS.API.>"])
+        user("writer", &[&of_mirror[..], &[stream, "mainspring.quotes.>"]].concat()),
+        user("reader", &[&of_mirror[..], &["$JS.API.STREAM.INFO.quotes"]].concat())
     ]);
     let settings = format!(
         "tls {{ cert_file: {right:?}, key_file: {key:?} }}\nauthorization {{ users: {users} }}"

@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 
 use mainspring::Seq;
-use mainspring::journal::{self, Error, Mirror, RECORD_BYTES_MAX, Raw, Reader, Record};
+use mainspring::journal::{self, Mirror, RECORD_BYTES_MAX, Raw, Reader, Record};
 use serde_json::json;
 
 use super::Site;
 use crate::machine::writer_of;
 use crate::released::{assert_records_of_version_1, version_1};
-use crate::support::{SCHEMA, assert_fails, drain};
+use crate::support::{SCHEMA, drain};
 
 #[test]
 fn a_journal_of_version_1_is_uploaded_mirrored_and_read_back_equal() {
@@ -29,7 +29,6 @@ fn a_journal_of_version_1_is_uploaded_mirrored_and_read_back_equal() {
         (Vec::from_iter(std::iter::from_fn(next)), journal::latest_snapshot(folder).unwrap())
     };
     assert_eq!(content(&site.folder("b")), content(&original));
-    assert_fails!(journal::prune(site.folder("b"), None), Error::Mirrored { .. });
 }
 
 #[test]

@@ -126,9 +126,7 @@ impl Calls {
 
     /// Gives up the consumer without a request. Its server may be frozen, and a mirror must not wait for that.
     fn give_up_consumer(&mut self) {
-        // The client ends a subscription in a task.
-        let consumer = self.consumer.take();
-        self.session.run(async move { Ok(drop(consumer)) }).ok();
+        self.consumer = None;
         let old = &mut self.cluster.learned.lock().old_consumers;
         old.retain(|(_, since)| now() - *since < 2 * CONSUMER_LIFE);
         old.extend(self.consumer_name.take().map(|name| (name, now())));

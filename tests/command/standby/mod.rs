@@ -1,12 +1,14 @@
 //! `mainspring journal` with a stream: `create`, `mirror`, `append --stream` and `status`, on a real server.
 
+mod logins;
+mod truth;
+
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Command;
 
 use mainspring::Engine;
 use mainspring::journal::{Journal, Raw};
-use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::journal::{PROGRAM, Running};
@@ -21,19 +23,22 @@ struct Site {
 
 impl Site {
     fn start(settings: &str) -> Option<Self> {
+        Self::of(1, settings)
+    }
+
+    fn of(servers: usize, settings: &str) -> Option<Self> {
         if nats::program().is_none() {
             skip(&format!("command::{} ({})", std::thread::current().name().unwrap(), nats::LACK));
             return None;
         }
         let root = tempfile::tempdir().unwrap();
-        Some(Self { cluster: Cluster::start(root.path(), 1, settings).unwrap(), root })
+        Some(Self { cluster: Cluster::start(root.path(), servers, settings).unwrap(), root })
     }
 
-    /// In the words, `URL` stands for the stream, and `HOST` for its server.
+    /// In the words, `URL` stands for the stream, and `HOST` for its servers.
     fn command(&self, words: &str) -> Command {
-        let words = words
-            .replace("URL", "nats://HOST/lines")
-            .replace("HOST", &self.cluster.servers[0].address);
+        let hosts = Vec::from_iter(self.cluster.servers.iter().map(|it| it.address.as_str()));
+        let words = words.replace("URL", "nats://HOST/lines").replace("HOST", &hosts.join(","));
         let mut command = Command::new(PROGRAM);
         command.arg("journal").args(words.split(' ')).current_dir(&self.root);
         command
@@ -69,7 +74,7 @@ fn lines_go_into_a_stream_from_writer_to_standby_and_out_again() {
     site.run("append a", "1\n", 0);
     assert!(site.run("mirror URL b --once", "", 1).contains("it does not exist"));
     site.run("create URL a --replicas 1", "", 0);
-    for words in ["append a", "prune a", "check a --cut"] {
+    for words in ["append a", "check a --cut"] {
         assert!(site.run(words, "", 1).contains("is a copy of a stream"));
     }
 
@@ -88,48 +93,6 @@ fn lines_go_into_a_stream_from_writer_to_standby_and_out_again() {
     fs::remove_file(site.root.path().join("c/stream")).unwrap();
     site.run("append c", "5\n", 0);
     assert_eq!(site.run("cat c", "", 0), "1\n2\n3\n4\n5\n");
-}
-
-#[test]
-fn status_finds_a_silent_writer_and_a_server_that_syncs_late() {
-    let Some(mut site) = Site::start("") else { return };
-    site.run("create URL a --replicas 1", "", 0);
-    let status = format!("status URL --json --monitor http://{}", site.cluster.servers[0].monitor);
-    let report: Value = serde_json::from_str(&site.run(&status, "", 0)).unwrap();
-    assert!(report["writer"].is_null() && report["servers"][0]["syncs_always"] == true, "{report}");
-    assert!(site.run("status URL --monitor HOST", "", 1).contains("cannot check"));
-
-    drop(site.start_until("append a --stream URL --lease 100ms", "writing"));
-    let server = &mut site.cluster.servers[0];
-    server.kill();
-    let settings = fs::read_to_string(server.settings()).unwrap();
-    fs::write(server.settings(), settings.replace(", sync_interval: always", "")).unwrap();
-    assert!(site.run("status URL --patience 200ms", "", 1).contains("cannot reach"));
-    site.cluster.heal().unwrap();
-    let said = site.run(&status, "", 1);
-    assert!(
-        said.contains("set `sync_interval: always`") && said.contains("silent beyond its lease"),
-        "{said}"
-    );
-}
-
-#[test]
-fn the_password_comes_from_a_file_or_the_environment_and_no_log_shows_it() {
-    let Some(site) = Site::start("authorization { user: clerk, password: sesame }") else { return };
-    fs::write(site.root.path().join("secret"), "\u{feff}sesame\r\n").unwrap();
-    for (words, variable, code) in [
-        ("create nats://clerk@HOST/lines a --replicas 1 --password-file secret", "", 0),
-        ("append a --stream nats://clerk@HOST/lines", "sesame", 0),
-        ("status nats://clerk:sesame@HOST/lines", "", 0),
-        ("status nats://clerk@HOST/lines", "sesame2", 1),
-        ("status nats://clerk:sesame@HOST", "", 2),
-    ] {
-        let mut command = site.command(words);
-        command.env("RUST_LOG", "trace").env("MAINSPRING_NATS_PASSWORD", variable);
-        let said = finish(Running::of(&mut command), "", code);
-        assert!(!said.contains("sesame") && said.contains("CONNECT") == (code < 2), "{said}");
-        assert_eq!(said.contains("refuse the login"), code == 1);
-    }
 }
 
 #[test]

@@ -1,0 +1,101 @@
+//! `status`, `create` and the writer tell what is wrong with a stream and its servers.
+
+use serde_json::Value;
+
+use super::Site;
+
+#[test]
+fn status_finds_a_silent_writer_and_a_server_that_syncs_late() {
+    let Some(mut site) = Site::start("") else { return };
+    site.run("create URL a --replicas 1", "", 0);
+    let status = format!("status URL --json --monitor http://{}", site.cluster.servers[0].monitor);
+    let report: Value = serde_json::from_str(&site.run(&status, "", 0)).unwrap();
+    assert!(report["writer"].is_null() && report["servers"][0]["syncs_always"] == true, "{report}");
+    assert!(site.run("status URL --monitor HOST", "", 1).contains("cannot check"));
+
+    drop(site.start_until("append a --stream URL --lease 100ms", "writing"));
+    let server = &mut site.cluster.servers[0];
+    server.kill();
+    server.replace_setting(", sync_interval: always", "").unwrap();
+    assert!(site.run("status URL --patience 200ms", "", 1).contains("cannot reach"));
+    site.cluster.heal().unwrap();
+    let said = site.run(&status, "", 1);
+    assert!(
+        said.contains("set `sync_interval: always`") && said.contains("silent beyond its lease"),
+        "{said}"
+    );
+}
+
+#[track_caller]
+fn assert_says(said: &str, words: &str) {
+    assert!(said.contains(words), "{words:?} is not in: {said}");
+}
+
+/// A full leader refuses one message and steps down, and no full server is elected.
+#[test]
+fn full_servers_are_reported_as_full_and_go_on_with_more_room() {
+    let settings = "jetstream { store_dir: $DISK, sync_interval: always, max_file_store: 2MB }";
+    let Some(mut site) = Site::of(3, settings) else { return };
+    let monitors = Vec::from_iter(site.cluster.servers.iter().map(|it| it.monitor.as_str()));
+    let status = format!("status URL --monitor {}", monitors.join(","));
+    site.run("create URL a", "", 0);
+    assert_says(&site.run(&status, "", 0), "MiB of 2.00 MiB");
+
+    let lines = ("x".repeat(99_999) + "\n").repeat(40);
+    let said = site.run("append a --stream URL --lease 1s --patience 10s", &lines, 1);
+    assert_says(&said, "is full");
+    assert_says(&site.run(&format!("{status} --patience 1s"), "", 1), "raise its `max_file_store`");
+
+    for server in &mut site.cluster.servers {
+        server.kill();
+        server.replace_setting("2MB", "20MB").unwrap();
+    }
+    site.cluster.heal().unwrap();
+    site.run("append a --stream URL", "last\n", 0);
+}
+
+#[test]
+fn status_shows_the_room_below_the_limit_of_a_stream() {
+    let limits = "jetstream { max_bytes_required: true }";
+    let accounts =
+        format!("accounts {{ A {{ {limits}, users: [{{ user: a }}] }} }}\nno_auth_user: a");
+    let Some(site) = Site::start(&accounts) else { return };
+    assert_says(&site.run("create URL a --replicas 1", "", 1), "--max-bytes");
+    site.run("create URL a --replicas 1 --max-bytes 20K", "", 0);
+    let report: Value = serde_json::from_str(&site.run("status URL --json", "", 0)).unwrap();
+    assert_eq!(report["room_bytes"], (20 << 10) - report["bytes"].as_u64().unwrap());
+
+    site.run("append a --stream URL", &"x".repeat(16 << 10), 0);
+    assert_says(&site.run("status URL", "", 1), "raise its `max_bytes`");
+    assert_says(&site.run("append a --stream URL", &"x".repeat(16 << 10), 1), "is full");
+}
+
+#[test]
+fn status_fails_for_a_hole() {
+    let Some(site) = Site::start("") else { return };
+    site.run("create URL a --replicas 1", "", 0);
+    site.run("append a --stream URL", "1\n", 0);
+    site.run("status URL", "", 0);
+
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let client = runtime.block_on(async_nats::connect(&site.cluster.servers[0].address)).unwrap();
+    let blocks = r#"{"filter": "mainspring.lines.*.data"}"#;
+    runtime.block_on(client.request("$JS.API.STREAM.PURGE.lines", blocks.into())).unwrap();
+    assert_says(&site.run("status URL", "", 1), "the stream has a hole");
+}
+
+#[test]
+fn a_folder_with_records_is_told_that_the_stream_was_created_empty() {
+    let Some(site) = Site::start("") else { return };
+    site.run("append orders", "1\n", 0);
+    assert_says(&site.run("create URL misspelt --replicas 1", "", 0), "with an empty journal");
+
+    for words in ["append orders --stream URL", "mirror URL orders --once", "create URL orders"] {
+        let said = site.run(words, "", 1);
+        assert_says(&said, "it was created with an empty journal");
+        assert!(said.contains("Keep that folder") && !said.contains("empty folder"), "{said}");
+    }
+    assert!(!site.run("create URL-2 orders --replicas 1", "", 0).contains("empty"));
+    site.run("mirror URL-2 copy --once", "", 0);
+    assert_eq!(site.run("cat copy", "", 0), "1\n");
+}

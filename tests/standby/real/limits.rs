@@ -1,0 +1,104 @@
+//! The client keeps to the limits of servers, accounts and streams, and names a limit that forbids its work.
+
+use std::time::Duration;
+
+use mainspring::Seq;
+use mainspring::journal::{self, Error, Mirror, Raw};
+use serde_json::{Value, json};
+
+use super::{Site, reason_of};
+use crate::support::{SCHEMA, drain, messages_of};
+
+/// Returns the settings of an account with these limits, for each client.
+fn account(jetstream: &str, limits: &str) -> String {
+    let account =
+        format!("jetstream {{ {jetstream} }}, limits {{ {limits} }}, users: [{{ user: a }}]");
+    format!("accounts {{ A {{ {account} }} }}\nno_auth_user: a")
+}
+
+impl Site {
+    /// Takes many small records, a large one and a large snapshot to a new mirror.
+    fn assert_all_sizes_pass(&self) {
+        let mut records = vec![vec![1]; 30];
+        records.push(vec![2; 700 << 10]);
+        let mut writer = self.writer("a");
+        records.iter().for_each(|record| _ = writer.store(record.clone()).unwrap());
+        writer.journal.save(31.into(), &records[30]).unwrap();
+
+        let mirror = self.mirror("b");
+        let mut reader = mirror.read_after(SCHEMA, Raw, Seq::ZERO).unwrap();
+        assert!(messages_of(&drain(&mut reader).0) == records);
+        assert!(journal::latest_snapshot(self.folder("b")).unwrap().unwrap().1 == records[30]);
+    }
+
+    fn consumers(&self) -> Value {
+        self.api("STREAM.INFO", &Value::Null)["state"]["consumer_count"].take()
+    }
+}
+
+#[track_caller]
+fn assert_names<T>(result: Result<T, Error>, limit: &str) {
+    let reason = reason_of(result).to_string();
+    assert!(reason.contains(&format!("`{limit}`")), "{reason}");
+}
+
+#[test]
+fn pulls_and_pieces_keep_to_the_limits_of_a_server_and_of_an_account() {
+    for settings in [
+        "jetstream { store_dir: $DISK, limits { max_request_batch: 7, max_ack_pending: 1 } }",
+        "max_payload: 20KB",
+        &account("", "max_payload: 20KB"),
+    ] {
+        let Some(site) = Site::bare(1, settings) else { return };
+        site.stream.create(site.folder("a"), 1).unwrap();
+        site.assert_all_sizes_pass();
+    }
+}
+
+#[test]
+fn consumers_and_pieces_keep_to_the_limits_of_a_stream() {
+    let Some(site) = Site::start(1) else { return };
+    site.set("max_msg_size", 20_000);
+    site.set(
+        "consumer_limits",
+        json!({"inactive_threshold": 3_000_000_000_u64, "max_ack_pending": 1}),
+    );
+    site.assert_all_sizes_pass();
+}
+
+#[test]
+fn no_consumer_stays_after_a_close_a_drop_or_a_takeover() {
+    let Some(site) = Site::start(1) else { return };
+    let mirror = site.mirror("a");
+    assert_eq!(site.consumers(), 1);
+    mirror.close().unwrap();
+    assert_eq!(site.consumers(), 0);
+    drop(site.mirror("a"));
+    assert_eq!(site.consumers(), 0);
+    let _writer = site.writer("a");
+    assert_eq!(site.consumers(), 0);
+}
+
+#[test]
+fn a_limit_that_forbids_the_work_is_named() {
+    let cases = [
+        ("max_payload", "max_payload: 4KB".into()),
+        ("max_streams", account("max_streams: 1", "")),
+        ("max_consumers", account("max_consumers: 1", "")),
+        ("max_connections", "max_connections: 1".into()),
+        ("max_connections", account("", "max_connections: 1")),
+        ("max_subscriptions", "max_subscriptions: 1".into()),
+    ];
+    for (limit, settings) in cases {
+        let Some(site) = Site::bare(1, &settings) else { return };
+        let stream = site.stream.clone().patience(Duration::from_secs(1));
+        let other = journal::Stream::at(&site.cluster.url("other")).unwrap();
+        let work = || {
+            site.stream.create(site.folder("a"), 1)?;
+            other.create(site.folder("other"), 1)?;
+            let _first = Mirror::open(site.folder("a"), &site.stream)?;
+            Mirror::open(site.folder("b"), &stream)
+        };
+        assert_names(work(), limit);
+    }
+}
