@@ -244,8 +244,8 @@ fn a_client_certificate() {
     keys.assert_refused(
         &site,
         &[
-            (trust, "XXX"),
-            (&with("foreign.pem", "foreign.key"), "XXX"),
+            (trust, "give this side a certificate"),
+            (&with("foreign.pem", "foreign.key"), "make it trust the issuer"),
             (&with("stranger.pem", "stranger.key"), "give one that names a user of theirs"),
             (&with("right.pem", "stranger.key"), "certificate and its own key"),
             (&with("right.key", "right.pem"), "certificate and its own key"),
@@ -271,7 +271,7 @@ fn tls_before_the_first_line() {
                 "the server has `handshake_first`",
             ),
             ("--patience 30s", "the server has `handshake_first`"),
-            ("--tls-first --root-certificate KEYS/other.pem", "XXX"),
+            ("--tls-first --root-certificate KEYS/other.pem", "trust that very certificate"),
         ],
     );
 

@@ -90,7 +90,9 @@ fn a_folder_with_records_is_told_that_the_stream_was_created_empty() {
     site.run("append orders", "1\n", 0);
     assert_says(&site.run("create URL misspelt --replicas 1", "", 0), "with an empty journal");
 
-    for words in ["append orders --stream URL", "mirror URL orders --once", "create URL orders"] {
+    for words in
+        ["append orders --stream URL", "mirror URL orders --once", "create URL orders --replicas 1"]
+    {
         let said = site.run(words, "", 1);
         assert_says(&said, "it was created with an empty journal");
         assert!(said.contains("Keep that folder") && !said.contains("empty folder"), "{said}");

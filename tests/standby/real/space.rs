@@ -2,11 +2,10 @@
 
 use std::fs;
 
-use mainspring::journal::{self, Error, Raw};
+use mainspring::journal::{self, Error, Raw, Reader};
 
 use super::Site;
-use crate::machine::book_in;
-use crate::support::{Running, SCHEMA, assert_fails, message, messages};
+use crate::support::{Running, SCHEMA, assert_fails, drain, message, messages, messages_of};
 
 /// All snapshots of a test together have 20 MB.
 const STATE_BYTES: usize = 20_000;
@@ -77,6 +76,8 @@ fn a_stopped_mirror_is_pruned_up_to_its_own_snapshot_and_goes_on() {
     site.writer("b").store_all([11]);
     site.mirror("a").close().unwrap();
     for machine in ["a", "b"] {
-        assert_eq!(book_in(&journal::Folder::at(&site.folder(machine)).unwrap()), messages(1..=11));
+        assert!(journal::check(site.folder(machine), |_, _| {}).unwrap().damage.is_empty());
+        let mut reader = Reader::open_raw(site.folder(machine), 7.into()).unwrap();
+        assert_eq!(messages_of(&drain(&mut reader).0), messages(8..=11));
     }
 }
