@@ -168,7 +168,6 @@ pub mod standby {
     #![cfg_attr(doc, doc = links!(
         Error::Diverged, Error::Fenced, Error::Mirrored, Error::Pruned, Error::Stream, Error::Unreachable,
         Mirror::caught_up, Mirror::claimed, Mirror::start, Mirror::stats, Stream, Stream::create,
-        Stream::root_certificate, Stream::user,
     ))]
     #![cfg_attr(doc, doc = include_str!("../docs/standby.md"))]
 

@@ -155,7 +155,8 @@ impl Stream {
 
     /// Runs a closure at the start of each thread of a mirror, of its readers, and of the journal that it becomes.
     ///
-    /// [`Builder::on_thread_start`](crate::journal::Builder::on_thread_start) lists the threads.
+    /// [`Builder::on_thread_start`](crate::journal::Builder::on_thread_start) lists the threads. The closure does not
+    /// run on `mainspring-lookup`, which only waits for the name server.
     #[must_use]
     pub fn on_thread_start(self, start: impl Fn() + Send + Sync + 'static) -> Self {
         Self { thread_start: Some(Arc::new(start)), ..self }
