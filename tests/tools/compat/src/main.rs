@@ -1,8 +1,8 @@
 //! Do two builds work together? `tests/tools/compat/run` builds this program in both trees, and starts it.
 //!
-//! `trials`, `services`, `routers` and `recalls` list what is tried, and `process` runs the programs. `typed` has
-//! programs that use only what the first release has. `typed_services` needs commit cbebb1c, which also brought the
-//! feature `websocket`; so that feature tells the two apart.
+//! `trials`, `services`, `routers`, `recalls` and `streams` list what is tried, and `process` runs the programs. `typed`
+//! has programs that use only what the first release has. `typed_services` needs commit cbebb1c, which also brought the
+//! feature `websocket`; so that feature tells the two apart. `typed_journal` needs the feature `jetstream`.
 
 #![allow(clippy::print_stdout, reason = "the program reports, and its parts talk through pipes")]
 
@@ -10,8 +10,11 @@ mod process;
 mod recalls;
 mod routers;
 mod services;
+mod streams;
 mod trials;
 mod typed;
+#[cfg(feature = "jetstream")]
+mod typed_journal;
 #[cfg(feature = "websocket")]
 mod typed_services;
 
@@ -24,15 +27,9 @@ use trials::Trial;
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let outcome = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["try", "first", old, new] => try_all(&trials::ALL, Path::new(old), Path::new(new)),
-        ["try", "services", old, new] => {
-            let trials = [&trials::ALL[..], &services::ALL, &routers::ALL].concat();
-            try_all(&trials, Path::new(old), Path::new(new))
-        }
-        ["try", "recalls", old, new] => {
-            let trials = [&trials::ALL[..], &services::ALL, &routers::ALL, &recalls::ALL].concat();
-            try_all(&trials, Path::new(old), Path::new(new))
-        }
+        ["try", newest, old, new] => try_all(&trials_up_to(newest), Path::new(old), Path::new(new)),
+        #[cfg(feature = "jetstream")]
+        ["journal", url, folder] => typed_journal::run(url, folder),
         #[cfg(feature = "websocket")]
         ["services", program] => typed_services::run(program),
         ["ask"] => typed::ask(),
@@ -47,6 +44,20 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Returns the trials for a release, by the name of the newest kind that it has.
+fn trials_up_to(newest: &str) -> Vec<(&'static str, Trial)> {
+    let kinds = [
+        ("first", &trials::ALL[..]),
+        ("services", &services::ALL),
+        ("services", &routers::ALL),
+        ("recalls", &recalls::ALL),
+        ("streams", &streams::ALL),
+    ];
+    let last =
+        kinds.iter().rposition(|(name, _)| *name == newest).expect("the script names a kind");
+    kinds[..=last].iter().flat_map(|(_, trials)| trials.iter().copied()).collect()
 }
 
 fn try_all(trials: &[(&str, Trial)], old: &Path, new: &Path) -> Outcome {

@@ -58,7 +58,8 @@ impl<'a> Build<'a> {
         Err(format!("`{args}` does not show {word}").into())
     }
 
-    fn start(&self, program: &str, args: &str) -> Outcome<Process> {
+    /// Starts a program of this build, or one with an absolute path.
+    pub(crate) fn start(&self, program: &str, args: &str) -> Outcome<Process> {
         let mut command = Command::new(self.programs.join(program));
         command.args(args.split(' ')).current_dir(self.home).env("HOME", self.home);
         command.env_remove("XDG_STATE_HOME").env_remove("MAINSPRING_SECRET");
