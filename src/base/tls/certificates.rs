@@ -12,7 +12,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use super::verifier::Verifier;
-use super::{explain, provider, separate_sections};
+use super::{explain, explain_failure, provider, separate_sections};
 
 /// No session is resumed, so each connection checks the certificates and their dates. An error is a text for the user.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +28,11 @@ impl Certificates {
     pub(crate) fn set_identity(&mut self, chain: &[u8], key: &[u8]) -> Result<(), String> {
         let key = PrivateKeyDer::from_pem_slice(&separate_sections(key));
         let key = key.map_err(|error| explain(&error)).map_err(bad("private key"))?;
-        let key = CertifiedKey::from_der(read(chain)?, key, &provider());
+        let key =
+            CertifiedKey::from_der(read(chain)?, key, &provider()).map_err(|error| match error {
+                rustls::Error::InvalidCertificate(_) => explain_failure(&error).into(),
+                _ => error.to_string(),
+            });
         self.identity = Some(Arc::new(key.map_err(bad("pair of certificate and key"))?.into()));
         Ok(())
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::value_parser;
 use mainspring::Seq;
+use mainspring::journal::{self, StreamRefusal};
 
 use super::Error;
 use super::output::byte_progress;
@@ -55,15 +56,29 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
     }
     let mut bar = (!args.quiet).then(byte_progress);
     let progress = move |done, total| bar.iter_mut().for_each(|show| show(done, total));
-    match stream.create_with_progress(&args.folder, args.replicas, progress)? {
+    let last = stream.create_with_progress(&args.folder, args.replicas, progress);
+    match last.map_err(|error| explain(error, args))? {
         _ if args.quiet => {}
-        Seq::ZERO => say(format_args!(
-            "created: {stream}, with an empty journal\n\
-             warning: {:?} has no records, so none was uploaded. If you meant another folder, delete \
-             this stream with the tools of NATS before a service writes to it",
-            args.folder
-        )),
+        Seq::ZERO => {
+            say(format_args!("created: {stream}, with an empty journal"));
+            say(format_args!(
+                "warning: {:?} has no records, so none was uploaded. If you meant another folder, delete \
+                 this stream with `nats stream rm` before a service writes to it",
+                args.folder
+            ));
+        }
         last => say(format_args!("created: {stream}; the last number is {last}")),
     }
     Ok(())
+}
+
+fn explain(error: journal::Error, args: &Args) -> Error {
+    match error {
+        journal::Error::Stream { reason: StreamRefusal::Full(cause), .. }
+            if args.max_bytes.is_some() =>
+        {
+            Error::MaxBytes(cause)
+        }
+        error => error.into(),
+    }
 }

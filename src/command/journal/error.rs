@@ -32,6 +32,8 @@ pub(crate) enum Error {
     OtherCopy(&'static str),
     /// The file of this option is unreadable. Its name is not shown, since it may be the secret itself.
     SecretFile(&'static str, io::Error),
+    /// `create --max-bytes` has found no room. The text is the servers'.
+    MaxBytes(String),
     /// `status` has found so many faults, and has printed them.
     Unhealthy(usize),
 }
@@ -85,6 +87,12 @@ impl fmt::Display for Error {
             Self::SecretFile(option, error) => {
                 write!(f, "cannot read the file of {option}: {error}")
             }
+            Self::MaxBytes(cause) => write!(
+                f,
+                "there is no room ({cause}). --max-bytes has to be above the journal's size, and within the \
+                 room of the account and of the servers. A stream whose upload has begun keeps its limit, so \
+                 delete it first with `nats stream rm`"
+            ),
             Self::Unhealthy(faults) => write!(f, "the stream is not healthy; faults: {faults}"),
             Self::OtherSchema(found) => {
                 write!(f, "the journal has the schema {found}, so lines cannot be added to it")

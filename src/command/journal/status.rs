@@ -104,7 +104,7 @@ fn check_servers(monitors: &[String]) -> (BTreeMap<String, Settings>, Vec<String
         }
         if storage.is_full() {
             faults.push(format!(
-                "the server {name:?} is full, with room for {storage}; raise its `max_file_store`, and then prune the journal"
+                "the server {name:?} is full, with room for {storage}; raise its `max_file_store`, and then let the writer prune"
             ));
         }
     }
@@ -132,7 +132,7 @@ impl Report {
         }
         if let Some(storage) = storage_of(&status).filter(|it| it.is_full()) {
             faults.push(format!(
-                "the stream is full, with room for {storage}; raise its `max_bytes`, and then prune the journal"
+                "the stream is full, with room for {storage}; raise its `max_bytes`, and then let the writer prune"
             ));
         }
         for server in status.servers.iter().filter(|it| !it.is_current) {

@@ -35,7 +35,7 @@ pub(super) const URL_HELP: &str =
 #[command(next_help_heading = "Stream")]
 pub(super) struct StreamArgs {
     /// File whose first line is the password of the URL's user. The variable MAINSPRING_NATS_PASSWORD can have the
-    /// password itself
+    /// password itself. A password in the URL would show in the list of processes
     #[arg(long, value_name = "FILE", requires = "url")]
     password_file: Option<PathBuf>,
 
@@ -44,11 +44,24 @@ pub(super) struct StreamArgs {
     token_file: Option<PathBuf>,
 
     /// File with the seed of the NKey to log in with
-    #[arg(long, value_name = "FILE", requires = "url", conflicts_with = "credentials_file")]
+    // A user may give a key in the place of its file. That begins with hyphens, and the parser would repeat it.
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "url",
+        conflicts_with = "credentials_file",
+        allow_hyphen_values = true
+    )]
     nkey_file: Option<PathBuf>,
 
     /// The .creds file to log in with: a user's JWT and its seed
-    #[arg(long, value_name = "FILE", requires = "url", visible_alias = "creds")]
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "url",
+        visible_alias = "creds",
+        allow_hyphen_values = true
+    )]
     credentials_file: Option<PathBuf>,
 
     /// Require TLS, and trust the certificates of this PEM file [default for tls://: those of the system]
@@ -56,11 +69,11 @@ pub(super) struct StreamArgs {
     root_certificate: Option<PathBuf>,
 
     /// Require TLS, and show the servers the certificate chain of this PEM file
-    #[arg(long, value_name = "FILE", requires_all = ["url", "client_key"])]
+    #[arg(long, value_name = "FILE", requires_all = ["url", "client_key"], allow_hyphen_values = true)]
     client_certificate: Option<PathBuf>,
 
     /// PEM file with the key of that certificate
-    #[arg(long, value_name = "FILE", requires = "client_certificate")]
+    #[arg(long, value_name = "FILE", requires = "client_certificate", allow_hyphen_values = true)]
     client_key: Option<PathBuf>,
 
     /// Require TLS, and begin it before the server's first line, for servers with `handshake_first`

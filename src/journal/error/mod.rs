@@ -254,7 +254,9 @@ impl fmt::Display for Error {
             Self::Full { file } => {
                 write!(f, "no space for {file:?}: the disk is full, or a limit is reached")
             }
-            Self::InUse { folder } => write!(f, "another writer has the journal {folder:?} open"),
+            Self::InUse { folder } => {
+                write!(f, "another writer or mirror has the journal {folder:?} open")
+            }
             Self::NoJournal { folder } => write!(f, "there is no journal in {folder:?}"),
             Self::Damaged { file, offset, after } => {
                 write!(f, "{file:?} is damaged at offset {offset}; the last good number is {after}")

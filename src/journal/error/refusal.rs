@@ -56,7 +56,7 @@ impl fmt::Display for StreamRefusal {
             ),
             Self::Recreated => f.write_str("it was deleted and created anew; start this process again"),
             Self::Exists => f.write_str(
-                "it exists already; mirror it, choose another name, or delete it with the tools of NATS",
+                "it exists already; mirror it, choose another name, or delete it with `nats stream rm`",
             ),
             Self::Unfinished => f.write_str(
                 "its upload is not finished; run `mainspring journal create` again, with the same folder",
@@ -67,7 +67,8 @@ impl fmt::Display for StreamRefusal {
             ),
             Self::Full(cause) => write!(
                 f,
-                "it is full ({cause}); raise the limit of the stream or of its servers, and then prune the journal"
+                "it is full ({cause}); raise the limit of the stream, of its account or of its servers. \
+                 After that, the writer can free space with a snapshot and a prune"
             ),
             Self::Setting(fault) => write!(f, "{fault}; correct that setting"),
             Self::OldServer(version) => {
@@ -79,7 +80,7 @@ impl fmt::Display for StreamRefusal {
             ),
             Self::Credentials(fault) => f.write_str(fault),
             Self::Permission(cause) => {
-                write!(f, "the user lacks a permission ({cause}); grant it on the servers")
+                write!(f, "the user lacks a permission ({cause}); grant it, or give a leaf node's domain")
             }
             Self::Tls(cause) => write!(f, "TLS has failed: {cause}"),
             Self::ForeignFolder(folder) => write!(
@@ -90,8 +91,8 @@ impl fmt::Display for StreamRefusal {
             Self::CreatedEmpty(folder) => write!(
                 f,
                 "it was created with an empty journal, and so lacks the records of {folder:?}. Keep \
-                 that folder, and run `mainspring journal create` on it: with another name for the \
-                 stream, or after you have deleted this stream with the tools of NATS"
+                 that folder, and run `mainspring journal create` on it, with another name for the \
+                 stream. Or first delete this stream with `nats stream rm`, if it has no records of its own"
             ),
             Self::OldFolder(folder) => write!(
                 f,

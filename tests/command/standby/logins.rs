@@ -204,6 +204,9 @@ fn a_credentials_file() {
     keys.write_secret("expired", &credentials(&account, 1));
     keys.write_secret("foreign", &credentials(&KeyPair::new_account(), 0));
     keys.assert_work(&site, "--credentials-file KEYS/right");
+    let content = fs::read_to_string(keys.folder.path().join("right")).unwrap();
+    let said = finish(Running::of(site.command("status URL --creds").arg(content)), "", 1);
+    assert!(said.contains("check its path") && !said.contains("JWT"), "{said}");
     keys.assert_refused(
         &site,
         &[
@@ -244,7 +247,7 @@ fn a_client_certificate() {
     keys.assert_refused(
         &site,
         &[
-            (trust, "give this side a certificate"),
+            (trust, "--client-certificate"),
             (&with("foreign.pem", "foreign.key"), "make it trust the issuer"),
             (&with("stranger.pem", "stranger.key"), "give one that names a user of theirs"),
             (&with("right.pem", "stranger.key"), "certificate and its own key"),

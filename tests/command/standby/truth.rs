@@ -61,6 +61,11 @@ fn status_shows_the_room_below_the_limit_of_a_stream() {
         format!("accounts {{ A {{ {limits}, users: [{{ user: a }}] }} }}\nno_auth_user: a");
     let Some(site) = Site::start(&accounts) else { return };
     assert_says(&site.run("create URL a --replicas 1", "", 1), "--max-bytes");
+    assert_says(&site.run("create URL-2 b --replicas 1 --max-bytes 10", "", 1), "keeps its limit");
+    assert_says(
+        &site.run("create URL a --replicas 1 --max-bytes 999999G", "", 1),
+        "within the room",
+    );
     site.run("create URL a --replicas 1 --max-bytes 20K", "", 0);
     let report: Value = serde_json::from_str(&site.run("status URL --json", "", 0)).unwrap();
     assert_eq!(report["room_bytes"], (20 << 10) - report["bytes"].as_u64().unwrap());
@@ -88,7 +93,10 @@ fn status_fails_for_a_hole() {
 fn a_folder_with_records_is_told_that_the_stream_was_created_empty() {
     let Some(site) = Site::start("") else { return };
     site.run("append orders", "1\n", 0);
-    assert_says(&site.run("create URL misspelt --replicas 1", "", 0), "with an empty journal");
+    assert_says(
+        &site.run("create URL misspelt --replicas 1", "", 0),
+        "with an empty journal\nwarning: ",
+    );
 
     for words in
         ["append orders --stream URL", "mirror URL orders --once", "create URL orders --replicas 1"]

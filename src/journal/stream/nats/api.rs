@@ -236,7 +236,7 @@ pub(super) fn answer(bytes: &[u8], expected: &[u64]) -> Attempt<Value> {
             Failure::Refused(StreamRefusal::Full(text))
         }
         it if code::TOO_FEW_SERVERS.contains(&it) => {
-            wrong_setting(format!("there are too few servers for its replicas ({text})"))
+            wrong_setting(format!("there are too few servers for its `replicas` ({text})"))
         }
         it if code::SETTING.contains(&it) => wrong_setting(text),
         _ => Failure::Transient(text),

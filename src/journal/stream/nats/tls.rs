@@ -5,7 +5,7 @@ use std::io;
 use std::path::PathBuf;
 
 use async_nats::{ConnectError, ConnectErrorKind, ConnectOptions};
-use rustls::InvalidMessage;
+use rustls::{AlertDescription, CertificateError, InvalidMessage};
 
 use super::login::read;
 use crate::base::tls::{Certificates, explain_failure};
@@ -105,12 +105,25 @@ pub(super) fn refusal_in(error: &ConnectError) -> Option<StreamRefusal> {
             "the server speaks plain text first; do not ask for TLS before its first line (`tls_first`, \
              --tls-first), or set its `handshake_first`",
         )),
-        Some(cause) => Some(refused(explain_failure(cause))),
+        Some(cause) => Some(refused(format!("{}{}", explain_failure(cause), setting_for(cause)))),
         // A server that ends in the middle of a handshake has refused nothing.
         None if error.kind() != ConnectErrorKind::Tls || source.is::<io::Error>() => None,
         None if source.to_string().contains("does not offer it") => Some(refused(
             "the server does not offer it; set up its `tls`, or write nats:// and give no certificate",
         )),
         None => Some(refused(format!("{source}; check the hosts of the URL"))),
+    }
+}
+
+/// Names the setting that mends a failure, if this side has one.
+fn setting_for(cause: &rustls::Error) -> &'static str {
+    match cause {
+        rustls::Error::InvalidCertificate(
+            CertificateError::UnknownIssuer | CertificateError::BadSignature,
+        ) => " (`root_certificate`, --root-certificate)",
+        rustls::Error::AlertReceived(AlertDescription::CertificateRequired) => {
+            " (`client_certificate`, --client-certificate)"
+        }
+        _ => "",
     }
 }
