@@ -6,7 +6,9 @@ use mainspring::journal::server_calls::Label;
 use crate::disk::Fault;
 use crate::machine::{Machine, machines};
 use crate::simulation::World;
-use crate::support::{Running, SCHEMA, check, drain, message, messages, messages_of};
+use crate::support::{
+    Running, SCHEMA, check, closed_journal, drain, message, messages, messages_of, snapshot,
+};
 
 /// Three of these exceed 1 MiB, and two do not.
 const LARGE: usize = 400 << 10;
@@ -71,11 +73,28 @@ fn a_repeated_save_and_prune_store_nothing_unless_the_bytes_differ() {
     assert_eq!(stored, [true, false, true, true, true, true, false, true, false]);
 
     // A damaged file is replaced, and a writer that is fenced has not saved.
-    a.disk.edit(&crate::support::snapshot(1), |bytes| *bytes.last_mut().unwrap() ^= 1);
+    a.disk.edit(&snapshot(1), |bytes| *bytes.last_mut().unwrap() ^= 1);
     assert!(stores(b""));
     let _rival = b.writer().unwrap();
     writer.store(message(2)).unwrap_err();
     writer.journal.save(1.into(), b"").unwrap_err();
+}
+
+#[test]
+fn a_repeated_save_is_stored_if_a_restored_stream_lacks_it() {
+    let (world, backup) = (World::default(), closed_journal(3));
+    let [a, b] = [0; 2].map(|seed| Machine::with(&world, backup.fork(seed)));
+    Running::on(&a.disk).journal.save(3.into(), b"state").unwrap();
+    b.create().unwrap();
+
+    for is_stored in [true, false] {
+        let writer = a.writer().unwrap();
+        let before = world.lock().last();
+        writer.journal.save(3.into(), b"state").unwrap();
+        assert_eq!(world.lock().last() > before, is_stored);
+    }
+    b.mirror().unwrap();
+    assert_eq!(b.disk.folder().latest_snapshot().unwrap(), Some((3.into(), b"state".into())));
 }
 
 /// Such a segment still has its zeros ahead, which only the last one may have.

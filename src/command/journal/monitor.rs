@@ -54,8 +54,14 @@ pub(super) fn address(text: &str) -> Result<String, &'static str> {
 }
 
 pub(super) fn settings_at(address: &str) -> io::Result<Settings> {
-    settings_in(&get(address, "/varz")?)
-        .ok_or_else(|| io::Error::other("it is no monitoring address of nats-server"))
+    let foreign = || io::Error::other("it is no monitoring address of nats-server");
+    let page = |path| body_of(&get(address, path)?).ok_or_else(foreign);
+    let mut settings = settings_in(&page("/varz")?).ok_or_else(foreign)?;
+    // After a server has turned JetStream off, its first page still has the old figures.
+    if page("/jsz")?["disabled"] == true {
+        settings.storage = None;
+    }
+    Ok(settings)
 }
 
 fn get(address: &str, path: &str) -> io::Result<Vec<u8>> {
@@ -81,11 +87,14 @@ fn get(address: &str, path: &str) -> io::Result<Vec<u8>> {
     Err(io::Error::other("it gives no whole answer"))
 }
 
-fn settings_in(answer: &[u8]) -> Option<Settings> {
+fn body_of(answer: &[u8]) -> Option<Value> {
     let mut headers = [httparse::EMPTY_HEADER; 64];
     let head = httparse::Response::new(&mut headers).parse(answer).ok()?;
     let httparse::Status::Complete(head_len) = head else { return None };
-    let page: Value = serde_json::from_slice(&answer[head_len..]).ok()?;
+    serde_json::from_slice(&answer[head_len..]).ok()
+}
+
+fn settings_in(page: &Value) -> Option<Settings> {
     let (config, stats) = (&page["jetstream"]["config"], &page["jetstream"]["stats"]);
     let storage = stats["storage"].as_u64().zip(config["max_storage"].as_u64());
     Some(Settings {

@@ -24,6 +24,7 @@ pub(super) struct Args {
     url: String,
 
     /// Check that the servers with these monitoring addresses have `sync_interval: always`, and show their room
+    /// below `max_file_store`. The limit of an account is not shown
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = monitor::address)]
     monitor: Vec<String>,
 
@@ -93,7 +94,8 @@ fn check_servers(monitors: &[String]) -> (BTreeMap<String, Settings>, Vec<String
     for Settings { name, syncs_always, storage } in checked.values() {
         let Some(storage) = storage else {
             faults.push(format!(
-                "JetStream is off on the server {name:?}; a server also turns it off when its disk is full"
+                "JetStream is off on the server {name:?}. A server turns it off when its disk is full; then free \
+                 that disk, and start the server again"
             ));
             continue;
         };
@@ -134,6 +136,11 @@ impl Report {
             faults.push(format!(
                 "the stream is full, with room for {storage}; raise its `max_bytes`, and then let the writer prune"
             ));
+        }
+        if status.messages_max.is_some_and(|max| status.messages >= max) {
+            faults.push(
+                "the stream is full; raise its `max_msgs`, and then let the writer prune".into(),
+            );
         }
         for server in status.servers.iter().filter(|it| !it.is_current) {
             faults.push(format!("the server {:?} is offline, or lags", server.name));

@@ -176,7 +176,9 @@ pub(super) fn wait(
             (retries, has_warned) = (stats.retries, false);
         } else if stats.retries > retries && !has_warned && !is_quiet {
             bar.suspend(|| {
-                say(format_args!("warning: the stream's servers do not answer; trying again"));
+                say(format_args!(
+                    "warning: the stream's servers do not answer; trying again. RUST_LOG=warn shows the cause"
+                ));
             });
             has_warned = true;
         }

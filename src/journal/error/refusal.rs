@@ -91,8 +91,8 @@ impl fmt::Display for StreamRefusal {
             Self::CreatedEmpty(folder) => write!(
                 f,
                 "it was created with an empty journal, and so lacks the records of {folder:?}. Keep \
-                 that folder, and run `mainspring journal create` on it, with another name for the \
-                 stream. Or first delete this stream with `nats stream rm`, if it has no records of its own"
+                 that folder. If it and the URL are the right ones, run `mainspring journal create` on \
+                 it, with another name for the stream. Delete this stream only if it has no records of its own"
             ),
             Self::OldFolder(folder) => write!(
                 f,

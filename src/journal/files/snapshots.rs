@@ -120,11 +120,13 @@ impl Folder {
         state: &[u8],
         upstream: Option<&dyn Upstream>,
     ) -> Result {
-        // A stream would keep both copies, since it is purged only in front of a segment with a lower number.
+        // A stream would keep both copies, since it is purged only in front of a segment with a lower number. One that
+        // was restored from another folder may lack the first copy.
         if let Some(upstream) = upstream
             && self.is_newest_snapshot(id, seq, state)?
+            && upstream.has_snapshot(seq)?
         {
-            return upstream.check();
+            return Ok(());
         }
         let file = Framed::Snapshot(seq).prepare(self, id, state)?;
         self.commit_file(upstream, Change::Snapshot(seq, &file), &file, || Ok(()))

@@ -28,8 +28,8 @@ pub(in crate::journal) trait Upstream: Send + Sync {
     /// Stores a change, and calls `apply` before any further change. After an error, each later call fails.
     fn store(&self, change: Change<'_>, apply: &mut dyn FnMut() -> Result) -> Result;
 
-    /// Fails if an earlier call has failed, or the claim is lost.
-    fn check(&self) -> Result;
+    /// Whether a snapshot with this number is stored. An error counts as that of a change.
+    fn has_snapshot(&self, seq: Seq) -> Result<bool>;
 
     /// Whether a new segment would let a later purge free much space. An error counts as that of a change.
     fn wants_segment(&self) -> Result<bool>;

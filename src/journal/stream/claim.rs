@@ -55,6 +55,8 @@ struct State {
     is_saving: bool,
     /// The size of the snapshots behind the last segment's header. None until those of earlier writers are counted.
     snapshot_bytes: Option<u64>,
+    /// The number of a snapshot that the stream is known to have.
+    saved: Option<Seq>,
     /// The number of the last change, if that was a prune.
     pruned_up_to: Option<Seq>,
     failure: Option<Error>,
@@ -78,16 +80,21 @@ impl State {
         self.chain.mark(name).map_err(|error| self.fail(error))
     }
 
+    fn labels(&mut self) -> Result<Vec<Label>> {
+        let Chain { link, token, .. } = &mut self.chain;
+        link.retry(|link| link.transfer(|it, timeout| it.labels(*token, timeout)))
+    }
+
     /// Estimates the snapshots in the last segment by their count, and by the size of the newest one.
     fn count_snapshot_bytes(&mut self) -> Result<Option<u64>> {
-        let (Chain { link, folder, token, .. }, segment) = (&mut self.chain, self.place.segment);
-        let size = match folder.snapshot_bytes_after(segment) {
+        let segment = self.place.segment;
+        let size = match self.chain.folder.snapshot_bytes_after(segment) {
             Err(error) if error.lacks_descriptors() => return Ok(None),
             size => size?,
         };
         let Some(size) = size else { return Ok(Some(0)) };
-        let labels = link.retry(|link| link.transfer(|it, timeout| it.labels(*token, timeout)))?;
-        let count = labels
+        let count = self
+            .labels()?
             .iter()
             .filter(|it| matches!(it, Label::Snapshot(seq) if *seq > segment.get()))
             .count();
@@ -100,7 +107,10 @@ impl State {
         match change {
             Change::Segment(head, _) => (self.place, self.snapshot_bytes) = (head.into(), Some(0)),
             Change::Blocks(head, _) => self.place = head.into(),
-            Change::Snapshot(..) => self.snapshot_bytes = self.snapshot_bytes.map(|it| it + bytes),
+            Change::Snapshot(seq, _) => {
+                self.saved = Some(seq);
+                self.snapshot_bytes = self.snapshot_bytes.map(|it| it + bytes);
+            }
             Change::Prune(up_to) => self.pruned_up_to = Some(up_to),
         }
     }
@@ -117,6 +127,7 @@ impl Claim {
             place,
             is_saving: false,
             snapshot_bytes: None,
+            saved: None,
             pruned_up_to: None,
             failure: None,
             on_failure: None,
@@ -200,8 +211,14 @@ impl Upstream for Claim {
         Ok(())
     }
 
-    fn check(&self) -> Result {
-        self.tenure.state.lock().check()
+    fn has_snapshot(&self, seq: Seq) -> Result<bool> {
+        let mut state = self.tenure.state.lock();
+        state.check()?;
+        if state.saved != Some(seq) {
+            let labels = state.labels().map_err(|error| state.fail(error))?;
+            state.saved = labels.contains(&Label::Snapshot(seq.get())).then_some(seq);
+        }
+        Ok(state.saved.is_some())
     }
 
     fn wants_segment(&self) -> Result<bool> {

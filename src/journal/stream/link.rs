@@ -18,8 +18,6 @@ use crate::journal::error::{Error, Result, StreamRefusal};
 use crate::journal::stats::Stats;
 
 const DOUBLINGS_MAX: usize = 5;
-/// An election takes up to 10 s, and so does the removal of a consumer that gets no pulls.
-const PASSING_REFUSAL_MAX: Duration = Duration::from_secs(15);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// What the links of one journal have noticed.
@@ -132,6 +130,7 @@ impl Link {
                 Err(failure) => failure,
             };
 
+            failures.connected = if self.connection.is_some() { failures.connected + 1 } else { 0 };
             self.connection.take().into_iter().for_each(Connection::abandon);
             self.address = (self.address + 1) % self.stream.servers().addresses();
             self.health.lock().retries += 1;
@@ -153,8 +152,8 @@ struct Failures {
     refusals: BTreeMap<usize, (StreamRefusal, Duration)>,
     /// The last refusal for lack of space. A full leader refuses once and steps down, and no full server is elected.
     full: Option<StreamRefusal>,
-    /// How many servers in a row have known no leader.
-    leaderless: usize,
+    /// How many attempts in a row have failed on a connection that the server had accepted.
+    connected: usize,
 }
 
 impl Failures {
@@ -162,19 +161,11 @@ impl Failures {
     fn add(&mut self, failure: Failure, stream: &Stream, now: Duration) -> Result {
         let round = stream.servers().addresses();
         self.count += 1;
-        self.leaderless =
-            if matches!(failure, Failure::NoLeader) { self.leaderless + 1 } else { 0 };
-        let failure = match (failure, &self.full) {
-            (Failure::NoLeader, Some(full)) => Failure::RefusedForNow(full.clone()),
-            (failure, _) => failure,
-        };
-
         let refused_since =
             self.refusals.remove(&(self.count % round)).map_or(now, |(_, since)| since);
         let cause = match &failure {
             Failure::Timeout => "no answer has come".into(),
             Failure::Transient(cause) => cause.clone(),
-            Failure::NoLeader => "the stream has no leader".into(),
             Failure::Refused(reason) | Failure::RefusedForNow(reason) => {
                 self.refusals.insert(self.count % round, (reason.clone(), refused_since));
                 if matches!(reason, StreamRefusal::Full(_)) {
@@ -192,9 +183,8 @@ impl Failures {
         // One server alone may be wrongly set while the others elect. One that has just started may lack the stream.
         let is_over =
             now - *self.since.get_or_insert(now) >= stream.patience && self.count >= round;
-        let is_passing = matches!(failure, Failure::RefusedForNow(_));
         let has_lasted =
-            now - refused_since >= if is_passing { PASSING_REFUSAL_MAX } else { TIMEOUT };
+            now - refused_since >= TIMEOUT && !matches!(failure, Failure::RefusedForNow(_));
         let refusal = self.refusals.values().next().map(|(reason, _)| reason);
         match refusal.filter(|_| 2 * self.refusals.len() > round) {
             Some(reason) if has_lasted || is_over => Err(stream.refused(reason.clone())),
@@ -208,13 +198,14 @@ impl Failures {
         if let Some(full) = &self.full {
             return stream.refused(full.clone());
         }
-        stream.unreachable(if self.leaderless >= stream.servers().addresses() {
+        // The first attempt may have used an old connection.
+        stream.unreachable(if self.connected > stream.servers().addresses() {
             format!(
-                "{cause}, although each server of the URL answers. The servers are full, or too few of them reach \
-                 each other; `mainspring journal status --monitor` shows their room"
+                "{cause}, although each host of the URL takes connections. The servers are full, or too few of \
+                 them reach each other; `mainspring journal status --monitor` tells which are full"
             )
         } else {
-            format!("{cause}; check that a majority of its servers runs")
+            format!("{cause}; check the URL, and that a majority of its servers runs")
         })
     }
 }

@@ -25,11 +25,9 @@ pub enum Failure {
     Timeout,
     /// Another attempt may succeed.
     Transient(String),
-    /// The server runs, and knows no leader of the stream.
-    NoLeader,
     /// An operator has to act, if the other servers say the same.
     Refused(StreamRefusal),
-    /// A refusal that can end by itself within seconds, as when the servers remove the consumer of a killed process.
+    /// A refusal that can end by itself, as when another client leaves. It is reported at the end of the patience.
     RefusedForNow(StreamRefusal),
 }
 
@@ -84,6 +82,8 @@ pub struct Info {
     pub bytes: u64,
     /// The stream's setting `max_bytes`.
     pub bytes_max: Option<u64>,
+    /// The stream's setting `max_msgs`.
+    pub messages_max: Option<u64>,
     /// The age of the last message, by the servers' clocks.
     pub silence: Duration,
     /// The servers that have a replica.

@@ -16,7 +16,8 @@ const LEASE_MAX: Duration = Duration::from_secs(86_400);
 /// Names a stream of NATS JetStream that holds a journal. [The manual](crate::manual::standby) has a whole program.
 ///
 /// It has settings, and no connection. No text that is made of it shows a secret. Each new connection reads the files of
-/// the login and of TLS again, so you can replace them while a program runs.
+/// the login and of TLS again, so you can replace them while a program runs. If they have become unusable, it keeps what
+/// they had before. A takeover and a prune need a second connection for a moment.
 ///
 /// ```
 /// use std::time::Duration;

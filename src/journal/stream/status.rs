@@ -25,6 +25,8 @@ pub struct StreamStatus {
     pub silence: Duration,
     /// The messages that are not purged.
     pub messages: u64,
+    /// The stream's setting `max_msgs`, which only the tools of NATS set.
+    pub messages_max: Option<u64>,
     /// The messages that the leader has lost between its first and its last one. No new mirror gets past such a hole.
     ///
     /// The other servers are not checked.
@@ -73,6 +75,7 @@ impl Stream {
             // A claim may have come between the two answers.
             silence: if named.index > info.last { Duration::ZERO } else { info.silence },
             messages: (info.last + 1).saturating_sub(info.first).saturating_sub(info.lost),
+            messages_max: info.messages_max,
             lost: info.lost,
             bytes: info.bytes,
             bytes_max: info.bytes_max,

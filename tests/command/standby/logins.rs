@@ -165,6 +165,8 @@ fn an_nkey() {
     keys.write_secret("creds", &credentials(&KeyPair::new_account(), 0));
     keys.write("public", &user.public_key());
     keys.assert_work(&site, "--nkey-file KEYS/right");
+    // A pipe can be read only once, and a takeover makes a second connection.
+    keys.run(&site, "append a --stream URL --nkey-file /dev/stdin", &seed, 0);
     keys.assert_refused(
         &site,
         &[

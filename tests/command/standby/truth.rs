@@ -3,6 +3,15 @@
 use serde_json::Value;
 
 use super::Site;
+use crate::namespaces::is_in_own_network;
+
+impl Site {
+    /// Returns the words of a `status` that checks each server.
+    fn status(&self) -> String {
+        let monitors = Vec::from_iter(self.cluster.servers.iter().map(|it| it.monitor.as_str()));
+        format!("status URL --monitor {}", monitors.join(","))
+    }
+}
 
 #[test]
 fn status_finds_a_silent_writer_and_a_server_that_syncs_late() {
@@ -36,8 +45,7 @@ fn assert_says(said: &str, words: &str) {
 fn full_servers_are_reported_as_full_and_go_on_with_more_room() {
     let settings = "jetstream { store_dir: $DISK, sync_interval: always, max_file_store: 2MB }";
     let Some(mut site) = Site::of(3, settings) else { return };
-    let monitors = Vec::from_iter(site.cluster.servers.iter().map(|it| it.monitor.as_str()));
-    let status = format!("status URL --monitor {}", monitors.join(","));
+    let status = site.status();
     site.run("create URL a", "", 0);
     assert_says(&site.run(&status, "", 0), "MiB of 2.00 MiB");
 
@@ -73,6 +81,29 @@ fn status_shows_the_room_below_the_limit_of_a_stream() {
     site.run("append a --stream URL", &"x".repeat(16 << 10), 0);
     assert_says(&site.run("status URL", "", 1), "raise its `max_bytes`");
     assert_says(&site.run("append a --stream URL", &"x".repeat(16 << 10), 1), "is full");
+}
+
+/// A server whose disk is full turns JetStream off, and tells a client nothing.
+#[test]
+fn full_disks_of_servers_are_named() {
+    if !is_in_own_network(&["mount -t tmpfs -o size=16m none /mnt", "export TMPDIR=/mnt"]) {
+        return;
+    }
+    let Some(site) = Site::of(3, "jetstream { store_dir: $DISK, max_file_store: 1GB }") else {
+        return;
+    };
+    let folder = tempfile::tempdir_in("/tmp").unwrap();
+    let folder = folder.path().display();
+    site.run(&format!("create URL {folder}"), "", 0);
+    let lines = ("x".repeat(99_999) + "\n").repeat(100);
+    assert_says(
+        &site.run(&format!("append {folder} --stream URL --patience 10s"), &lines, 1),
+        "full",
+    );
+    assert_says(
+        &site.run(&format!("{} --patience 1s", site.status()), "", 1),
+        "when its disk is full",
+    );
 }
 
 #[test]

@@ -35,6 +35,8 @@ fn a_full_stream_drops_nothing() {
     let stored = (0..30).take_while(|_| writer.store(vec![1; 1000]).is_ok()).count();
     assert!(matches!(reason_of(writer.journal.close()), StreamRefusal::Full(_)));
     site.set("max_bytes", -1);
+    site.set("max_msgs", 1000);
+    assert_eq!(site.stream.status().unwrap().messages_max, Some(1000));
     assert_eq!(site.writer("b").store(message(1)).unwrap().get(), stored as u64 + 1);
 }
 

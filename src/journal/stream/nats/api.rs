@@ -148,6 +148,10 @@ pub(super) fn piece_bytes(settings: &Value, max_payload: usize) -> Attempt<usize
     Ok((max_msg_size - ENVELOPE_BYTES).min(PIECE_BYTES.min(max_payload / 2) as u64) as usize)
 }
 
+pub(super) fn no_leader() -> Failure {
+    Failure::Transient("the stream has no leader".into())
+}
+
 pub(super) fn unreadable() -> Failure {
     Failure::Transient("a server's answer is unreadable".into())
 }
@@ -179,7 +183,7 @@ pub(super) fn info(name: &str, server: &str, answer: &Value) -> Attempt<Info> {
     let (state, cluster) = (&answer["state"], &answer["cluster"]);
     // While there is no leader, any replica answers with what it has.
     let leader = if cluster.is_null() { Some(server) } else { cluster["leader"].as_str() };
-    let leader = leader.ok_or(Failure::NoLeader)?;
+    let leader = leader.ok_or_else(no_leader)?;
 
     let mut servers = vec![ServerStatus { name: leader.into(), is_leader: true, is_current: true }];
     for replica in cluster["replicas"].as_array().into_iter().flatten() {
@@ -197,6 +201,7 @@ pub(super) fn info(name: &str, server: &str, answer: &Value) -> Attempt<Info> {
     }
 
     let number = |key| state[key].as_u64().filter(|it| *it < u64::MAX).ok_or_else(unreadable);
+    let limit = |key| answer["config"][key].as_u64().filter(|it| *it > 0);
     let time = |value: &Value| humantime::parse_rfc3339(value.as_str()?).ok();
     let silence = || time(&answer["ts"])?.duration_since(time(&state["last_ts"])?).ok();
     Ok(Info {
@@ -204,7 +209,8 @@ pub(super) fn info(name: &str, server: &str, answer: &Value) -> Attempt<Info> {
         last: number("last_seq")?,
         lost: state["num_deleted"].as_u64().unwrap_or_default(),
         bytes: number("bytes")?,
-        bytes_max: answer["config"]["max_bytes"].as_u64().filter(|it| *it > 0),
+        bytes_max: limit("max_bytes"),
+        messages_max: limit("max_msgs"),
         token: check_settings(name, &answer["config"])?,
         term: format!("{leader} {}", cluster["leader_since"]),
         silence: silence().unwrap_or_default(),

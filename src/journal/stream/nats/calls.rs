@@ -2,17 +2,17 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_nats::header::NATS_EXPECTED_LAST_SEQUENCE;
-use async_nats::{Client, HeaderMap, Request, RequestError, RequestErrorKind};
+use async_nats::{Client, ConnectOptions, HeaderMap, Request, RequestError, RequestErrorKind};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::api::{self, code};
 use super::cluster::Cluster;
-use super::consumer::{self, CONSUMER_LIFE, Consumer};
+use super::consumer::{self, Consumer, OldConsumers};
 use super::host::Host;
 use super::session::{Session, transient, within};
 use crate::engine::now;
@@ -34,8 +34,9 @@ pub(in crate::journal::stream) struct Learned {
     pub(super) has_connected: bool,
     /// The largest piece that the limits allow. None until JetStream has reported the stream.
     pub(super) piece_bytes: Option<usize>,
-    /// The consumers that are given up, each with the time of that. The servers may still have them.
-    old_consumers: Vec<(String, Instant)>,
+    /// The login and the certificates, as of the last time that their files could be used.
+    pub(super) options: Option<ConnectOptions>,
+    old_consumers: OldConsumers,
 }
 
 pub(super) struct Calls {
@@ -103,7 +104,7 @@ impl Calls {
         match (error.kind(), &self.cluster.domain) {
             (RequestErrorKind::MaxPayloadExceeded, _) => api::payload_too_large(),
             (kind, _) if kind != RequestErrorKind::NoResponders => transient(error),
-            _ if !is_api || !is_remote => Failure::NoLeader,
+            _ if !is_api || !is_remote => api::no_leader(),
             // A leaf node has lost its hub.
             _ if has_answered => transient("JetStream does not answer any more"),
             (_, None) => api::no_jetstream(),
@@ -126,19 +127,22 @@ impl Calls {
 
     /// Gives up the consumer without a request. Its server may be frozen, and a mirror must not wait for that.
     fn give_up_consumer(&mut self) {
-        self.consumer = None;
-        let old = &mut self.cluster.learned.lock().old_consumers;
-        old.retain(|(_, since)| now() - *since < 2 * CONSUMER_LIFE);
-        old.extend(self.consumer_name.take().map(|name| (name, now())));
+        let is_created = self.consumer.take().is_some();
+        if let Some(name) = self.consumer_name.take() {
+            self.cluster.learned.lock().old_consumers.add(name, is_created);
+        }
     }
 
-    /// Removes the consumers that were given up, the newest first. After a failure, the servers remove the rest later.
+    /// Removes the consumers that were given up, until a request fails.
     fn remove_old_consumers(&mut self) -> Attempt {
-        let old = std::mem::take(&mut self.cluster.learned.lock().old_consumers);
-        old.into_iter().rev().try_for_each(|(name, _)| {
+        loop {
+            let Some(name) = self.cluster.learned.lock().old_consumers.next() else {
+                return Ok(());
+            };
             let subject = format!("{}.{name}", self.subject_of("CONSUMER.DELETE"));
-            self.request(subject, Request::new(), &[code::NO_CONSUMER], self.timeout).map(drop)
-        })
+            self.request(subject, Request::new(), &[code::NO_CONSUMER], self.timeout)?;
+            self.cluster.learned.lock().old_consumers.forget(&name);
+        }
     }
 }
 
@@ -265,7 +269,7 @@ impl Connection for Calls {
         let (prefix, mut pulled) = (api::prefix(&self.cluster.name, token), Vec::new());
         let result = self.session.run(consumer.pull(&self.client, &prefix, timeout, &mut pulled));
         if result.is_err() {
-            self.consumer = None;
+            self.give_up_consumer();
         }
         // What has come is kept, or a poor link would never get on. The next pull fails then.
         if pulled.is_empty() { result.and(Ok(pulled)) } else { Ok(pulled) }

@@ -15,6 +15,7 @@ use super::host::Host;
 use super::login::{self, Login};
 use super::session::{Session, transient};
 use super::tls::{self, Tls};
+use crate::base::log;
 use crate::engine::now;
 use crate::journal::error::StreamRefusal;
 use crate::journal::stream::server_calls::{
@@ -84,6 +85,21 @@ impl Cluster {
         })
     }
 
+    /// Reads the files of the login and of TLS. One that was usable before may be a pipe, or half replaced.
+    fn options(&self) -> Attempt<ConnectOptions> {
+        let options = self.login.add_to(ConnectOptions::new().name("mainspring"));
+        let options = options.and_then(|it| self.tls.add_to(it));
+        let last = &mut self.learned.lock().options;
+        match (options, last.clone()) {
+            (Ok(options), _) => Ok(last.insert(options).clone()),
+            (Err(reason), None) => Err(Failure::Refused(reason)),
+            (Err(reason), Some(options)) => {
+                log!(WARN, cause = reason; "the connection uses what the files had before");
+                Ok(options)
+            }
+        }
+    }
+
     fn connect_to(&self, peer: Peer, options: ConnectOptions, timeout: Duration) -> Attempt<Calls> {
         let connected = Session::connect(&url_of(&peer), options, timeout);
         if matches!(connected, Err(Failure::Timeout)) && self.awaits_tls_first(&peer, timeout) {
@@ -109,8 +125,8 @@ impl Cluster {
             return false;
         }
         let tls = Tls { is_first: true, ..self.tls.clone() };
-        let Ok(options) = tls.add_to(ConnectOptions::new(), &peer.host.name) else { return false };
-        Session::connect(&url_of(peer), options, timeout)
+        let Ok(options) = tls.add_to(ConnectOptions::new()) else { return false };
+        Session::connect(&url_of(peer), options.tls_server_name(&peer.host.name), timeout)
             .is_ok_and(|connected| connected.err().is_none_or(|error| tls::has_begun(&error)))
     }
 
@@ -128,6 +144,24 @@ impl Cluster {
                     transient(format_args!("{}:{}: {cause}", peer.host.name, peer.address.port()))
                 }),
         }
+    }
+}
+
+/// Returns the failure that stands for all addresses of a host. An address at which nothing listens says the least.
+///
+/// The addresses may be those of several servers, so a refusal needs most of them. A server may lack one IP version.
+fn failure_of_host(failures: &[(SocketAddr, Failure)]) -> Failure {
+    let is_refusal = |it: &Failure| matches!(it, Failure::Refused(_) | Failure::RefusedForNow(_));
+    let weight = |(_, it): &&(_, Failure)| (is_refusal(it), matches!(it, Failure::Timeout));
+    let (address, failure) = failures.iter().max_by_key(weight).expect("the host has an address");
+
+    let alike = failures.iter().filter(|(other, _)| other.is_ipv4() == address.is_ipv4());
+    let refusals = alike.clone().filter(|(_, it)| is_refusal(it)).count();
+    match failure {
+        Failure::Refused(reason) if 2 * refusals <= alike.count() => {
+            transient(format_args!("{address}: {reason}"))
+        }
+        _ => failure.clone(),
     }
 }
 
@@ -159,25 +193,18 @@ impl Servers for Cluster {
         // The other hosts are looked up in time, since the name server may fail together with this one.
         self.hosts.iter().for_each(Host::look_up);
         let host = &self.hosts[address];
-        let options = self.login.add_to(ConnectOptions::new().name("mainspring"));
-        let options =
-            options.and_then(|it| self.tls.add_to(it, &host.name)).map_err(Failure::Refused)?;
+        // The client connects to an address, and the certificate has to have the name.
+        let options = self.options()?.tls_server_name(&host.name);
 
         let mut failures = Vec::new();
         for address in host.addresses(TIMEOUT)? {
             match self.connect_to(Peer { host: host.clone(), address }, options.clone(), timeout) {
                 Ok(calls) => return Ok(Box::new(calls)),
-                Err(failure) => failures.push(failure),
+                Err(failure) => failures.push((address, failure)),
             }
             host.note_failure(address);
         }
-        // A refusal says the most, and an address at which nothing listens says the least.
-        let weight = |failure: &Failure| match failure {
-            Failure::Transient(_) | Failure::NoLeader => 0,
-            Failure::Timeout => 1,
-            Failure::Refused(_) | Failure::RefusedForNow(_) => 2,
-        };
-        Err(failures.into_iter().max_by_key(weight).expect("the host has an address"))
+        Err(failure_of_host(&failures))
     }
 
     fn piece_bytes(&self) -> usize {
@@ -190,5 +217,24 @@ impl Servers for Cluster {
 
     fn pause(&self, time: Duration) {
         std::thread::park_timeout(time);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_refuses_if_most_of_its_addresses_of_one_ip_version_do() {
+        let is_refusal = |refusing: &[&str], absent: &[&str]| {
+            let at = |ip: &&str| SocketAddr::new(ip.parse().unwrap(), 1);
+            let refusing =
+                refusing.iter().map(|ip| (at(ip), Failure::Refused(StreamRefusal::Login)));
+            let failures = refusing.chain(absent.iter().map(|ip| (at(ip), Failure::Timeout)));
+            matches!(failure_of_host(&Vec::from_iter(failures)), Failure::Refused(_))
+        };
+        assert!(is_refusal(&["127.0.0.1"], &["::1"]));
+        assert!(is_refusal(&["127.0.0.1", "127.0.0.2"], &["127.0.0.3"]));
+        assert!(!is_refusal(&["127.0.0.1"], &["127.0.0.2", "127.0.0.3"]));
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Direct gets would be simpler, but any replica answers them: they are stale, and keep going to a frozen server.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use async_nats::{Client, Message, StatusCode, Subscriber};
@@ -17,7 +18,8 @@ use crate::journal::stream::server_calls::{Attempt, PULL_TIME};
 const PULL_BYTES_MIN: usize = 600 << 10;
 const PULL_BYTES_MAX: usize = 4 << 20;
 /// The servers remove a consumer that gets no pull for so long.
-pub(super) const CONSUMER_LIFE: Duration = Duration::from_secs(10);
+const CONSUMER_LIFE: Duration = Duration::from_secs(10);
+const OLD_CONSUMERS_MAX: usize = 16;
 
 /// Returns the settings of a consumer that begins at an index. `limits` are the stream's `consumer_limits`.
 pub(super) fn settings(name: &str, index: u64, limits: &Value) -> Value {
@@ -117,6 +119,34 @@ impl Consumer {
     }
 }
 
+/// The names of the consumers that a mirror has given up, each with whether its creation was confirmed.
+///
+/// A consumer on a server that is away does not expire, and counts against `max_consumers` until it is deleted.
+#[derive(Default)]
+pub(super) struct OldConsumers(VecDeque<(String, bool)>);
+
+impl OldConsumers {
+    pub(super) fn add(&mut self, name: String, is_created: bool) {
+        if self.0.len() == OLD_CONSUMERS_MAX {
+            // The vain attempts of a long outage must not displace a real consumer.
+            let unconfirmed = self.0.iter().rposition(|(_, is_created)| !is_created);
+            self.0.remove(unconfirmed.unwrap_or(OLD_CONSUMERS_MAX - 1));
+        }
+        self.0.push_front((name, is_created));
+    }
+
+    /// Returns the newest name first. A name then goes to the end, since its server may never answer.
+    pub(super) fn next(&mut self) -> Option<String> {
+        let name = self.0.front()?.0.clone();
+        self.0.rotate_left(1);
+        Some(name)
+    }
+
+    pub(super) fn forget(&mut self, name: &str) {
+        self.0.retain(|(known, _)| known != name);
+    }
+}
+
 /// The subject for a message's acknowledgement ends with the count of the further messages.
 fn has_more_behind(message: &Message) -> bool {
     message.reply.as_ref().is_some_and(|subject| !subject.ends_with(".0"))
@@ -131,5 +161,21 @@ fn check_end_of_request(message: &Message) -> Attempt {
         Ok(())
     } else {
         Err(transient(format_args!("the consumer has failed: {text}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_real_consumer_outlasts_any_number_of_vain_attempts_and_of_failed_deletions() {
+        let mut old = OldConsumers::default();
+        old.add("real".into(), true);
+        (0..100).for_each(|attempt| old.add(attempt.to_string(), false));
+        let names = Vec::from_iter((0..=OLD_CONSUMERS_MAX).map_while(|_| old.next()));
+        assert_eq!([&names[0], &names[15], &names[16]], ["99", "real", "99"]);
+        names.iter().for_each(|name| old.forget(name));
+        assert_eq!(old.next(), None);
     }
 }

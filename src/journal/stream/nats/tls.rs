@@ -23,13 +23,7 @@ pub(in crate::journal::stream) struct Tls {
 }
 
 impl Tls {
-    /// The client connects to an address, so `host` says which name the server's certificate needs.
-    pub(super) fn add_to(
-        &self,
-        options: ConnectOptions,
-        host: &str,
-    ) -> Result<ConnectOptions, StreamRefusal> {
-        let options = options.tls_server_name(host);
+    pub(super) fn add_to(&self, options: ConnectOptions) -> Result<ConnectOptions, StreamRefusal> {
         if !(self.is_in_url || self.is_first || self.roots.is_some() || self.identity.is_some()) {
             // A server may still demand TLS.
             return Ok(options.tls_optional());
