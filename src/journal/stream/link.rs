@@ -199,7 +199,7 @@ impl Failures {
             return stream.refused(full.clone());
         }
         // The first attempt may have used an old connection.
-        stream.unreachable(if self.connected > stream.servers().addresses() {
+        stream.unreachable(if self.connected >= self.count.min(stream.servers().addresses() + 1) {
             format!(
                 "{cause}, although each host of the URL takes connections. The servers are full, or too few of \
                  them reach each other; `mainspring journal status --monitor` tells which are full"

@@ -89,7 +89,9 @@ fn full_disks_of_servers_are_named() {
     if !is_in_own_network(&["mount -t tmpfs -o size=16m none /mnt", "export TMPDIR=/mnt"]) {
         return;
     }
-    let Some(site) = Site::of(3, "jetstream { store_dir: $DISK, max_file_store: 1GB }") else {
+    let Some(site) =
+        Site::of(3, "jetstream { store_dir: $DISK, sync_interval: always, max_file_store: 1GB }")
+    else {
         return;
     };
     let folder = tempfile::tempdir_in("/tmp").unwrap();
