@@ -106,7 +106,8 @@ fn check_servers(monitors: &[String]) -> (BTreeMap<String, Settings>, Vec<String
         }
         if storage.is_full() {
             faults.push(format!(
-                "the server {name:?} is full, with room for {storage}; raise its `max_file_store`, and then let the writer prune"
+                "the server {name:?} is full, with room for {storage}; raise its `max_file_store`, and \
+                 then let the writer prune"
             ));
         }
     }

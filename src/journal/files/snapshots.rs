@@ -37,8 +37,8 @@ pub fn snapshot_at(folder: impl AsRef<Path>, seq: Seq) -> Result<Option<(Seq, Ve
 /// Deletes what a snapshot covers, in a journal without a writer. Returns the deleted files, each with its size.
 ///
 /// The call deletes what [`Journal::prune`](super::super::Journal::prune) does, by default up to the newest snapshot,
-/// and the files whose creation was not finished. It writes nothing, so it works on a full disk. In the copy of a stream,
-/// it frees only that folder.
+/// and the files whose creation was not finished. It writes nothing, so it works on a full disk. In the copy of a
+/// stream, it frees only that folder.
 ///
 /// # Errors
 ///

@@ -15,9 +15,9 @@ const LEASE_MAX: Duration = Duration::from_secs(86_400);
 
 /// Names a stream of NATS JetStream that holds a journal. [The manual](crate::manual::standby) has a whole program.
 ///
-/// It has settings, and no connection. No text that is made of it shows a secret. Each new connection reads the files of
-/// the login and of TLS again, so you can replace them while a program runs. If they have become unusable, it keeps what
-/// they had before. A takeover and a prune need a second connection for a moment.
+/// It has settings, and no connection. No text that is made of it shows a secret. Each new connection reads the files
+/// of the login and of TLS again, so you can replace them while a program runs. If they have become unusable, it takes
+/// what they had before. A takeover and a prune need a second connection for a moment.
 ///
 /// ```
 /// use std::time::Duration;
@@ -141,7 +141,7 @@ impl Stream {
     /// Names the JetStream domain of the stream's servers, for a URL that leads to a leaf node.
     #[must_use]
     pub fn domain(mut self, domain: impl Into<String>) -> Self {
-        self.cluster.domain = Some(domain.into());
+        self.cluster.target.domain = Some(domain.into());
         self
     }
 
@@ -152,7 +152,7 @@ impl Stream {
     /// keeps its limit, also if its upload is not finished.
     #[must_use]
     pub fn max_bytes(mut self, bytes: u64) -> Self {
-        self.cluster.bytes_max = Some(bytes);
+        self.cluster.target.bytes_max = Some(bytes);
         self
     }
 
@@ -171,7 +171,7 @@ impl Stream {
 
     /// Separates this value from its clones, which may have other logins or domains.
     pub(super) fn forget_servers(&mut self) {
-        self.cluster.learned = Arc::default();
+        self.cluster.target.learned = Arc::default();
     }
 
     pub(super) fn refused(&self, reason: StreamRefusal) -> Error {

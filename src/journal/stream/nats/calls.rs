@@ -8,10 +8,10 @@ use async_nats::header::NATS_EXPECTED_LAST_SEQUENCE;
 use async_nats::{Client, ConnectOptions, HeaderMap, Request, RequestError, RequestErrorKind};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::api::{self, code};
-use super::cluster::Cluster;
 use super::consumer::{self, Consumer, OldConsumers};
 use super::host::Host;
 use super::session::{Session, transient, within};
@@ -28,6 +28,16 @@ pub(super) struct Peer {
     pub(super) address: SocketAddr,
 }
 
+/// The stream that the calls are about.
+#[derive(Clone, Default)]
+pub(in crate::journal::stream) struct Target {
+    pub(super) name: String,
+    pub(in crate::journal::stream) domain: Option<String>,
+    /// The limit of a new stream.
+    pub(in crate::journal::stream) bytes_max: Option<u64>,
+    pub(in crate::journal::stream) learned: Arc<Mutex<Learned>>,
+}
+
 /// What the connections of one mirror, and of the writer that it becomes, pass on to the next ones.
 #[derive(Default)]
 pub(in crate::journal::stream) struct Learned {
@@ -40,7 +50,7 @@ pub(in crate::journal::stream) struct Learned {
 }
 
 pub(super) struct Calls {
-    cluster: Cluster,
+    target: Target,
     peer: Peer,
     /// The least timeout of a call. It begins as that of the connect.
     timeout: Duration,
@@ -55,14 +65,14 @@ pub(super) struct Calls {
 
 impl Calls {
     pub(super) fn new(
-        cluster: &Cluster,
+        target: Target,
         peer: Peer,
         session: Session,
         client: Client,
         timeout: Duration,
     ) -> Self {
         Self {
-            cluster: cluster.clone(),
+            target,
             peer,
             timeout,
             consumer_limits: Value::Null,
@@ -75,9 +85,9 @@ impl Calls {
 
     /// Returns the subject for an action on the stream.
     fn subject_of(&self, action: &str) -> String {
-        match &self.cluster.domain {
-            Some(domain) => format!("$JS.{domain}.API.{action}.{}", self.cluster.name),
-            None => format!("$JS.API.{action}.{}", self.cluster.name),
+        match &self.target.domain {
+            Some(domain) => format!("$JS.{domain}.API.{action}.{}", self.target.name),
+            None => format!("$JS.API.{action}.{}", self.target.name),
         }
     }
 
@@ -99,9 +109,9 @@ impl Calls {
     }
 
     fn explain(&self, error: &RequestError, is_api: bool) -> Failure {
-        let is_remote = self.cluster.domain.is_some() || !self.client.server_info().jetstream;
-        let has_answered = self.cluster.learned.lock().piece_bytes.is_some();
-        match (error.kind(), &self.cluster.domain) {
+        let is_remote = self.target.domain.is_some() || !self.client.server_info().jetstream;
+        let has_answered = self.target.learned.lock().piece_bytes.is_some();
+        match (error.kind(), &self.target.domain) {
             (RequestErrorKind::MaxPayloadExceeded, _) => api::payload_too_large(),
             (kind, _) if kind != RequestErrorKind::NoResponders => transient(error),
             _ if !is_api || !is_remote => api::no_leader(),
@@ -129,19 +139,19 @@ impl Calls {
     fn give_up_consumer(&mut self) {
         let is_created = self.consumer.take().is_some();
         if let Some(name) = self.consumer_name.take() {
-            self.cluster.learned.lock().old_consumers.add(name, is_created);
+            self.target.learned.lock().old_consumers.add(name, is_created);
         }
     }
 
     /// Removes the consumers that were given up, until a request fails.
     fn remove_old_consumers(&mut self) -> Attempt {
         loop {
-            let Some(name) = self.cluster.learned.lock().old_consumers.next() else {
+            let Some(name) = self.target.learned.lock().old_consumers.next() else {
                 return Ok(());
             };
             let subject = format!("{}.{name}", self.subject_of("CONSUMER.DELETE"));
             self.request(subject, Request::new(), &[code::NO_CONSUMER], self.timeout)?;
-            self.cluster.learned.lock().old_consumers.forget(&name);
+            self.target.learned.lock().old_consumers.forget(&name);
         }
     }
 }
@@ -162,7 +172,7 @@ impl Connection for Calls {
     }
 
     fn create(&mut self, token: u64, replicas: u8, timeout: Duration) -> Attempt {
-        let settings = api::new_stream(&self.cluster.name, token, replicas, self.cluster.bytes_max);
+        let settings = api::new_stream(&self.target.name, token, replicas, self.target.bytes_max);
         self.call("STREAM.CREATE", &settings, &[code::NAME_IN_USE], timeout).map(drop)
     }
 
@@ -170,9 +180,9 @@ impl Connection for Calls {
         let mut answer = self.call("STREAM.INFO", &json!({}), &[], self.timeout)?;
         // A server states the limit of an account after the connect.
         let server = self.client.server_info();
-        let info = api::info(&self.cluster.name, &server.server_name, &answer)?;
+        let info = api::info(&self.target.name, &server.server_name, &answer)?;
         let piece_bytes = api::piece_bytes(&answer["config"], server.max_payload)?;
-        self.cluster.learned.lock().piece_bytes = Some(piece_bytes);
+        self.target.learned.lock().piece_bytes = Some(piece_bytes);
         self.consumer_limits = answer["config"]["consumer_limits"].take();
         Ok(info)
     }
@@ -189,7 +199,7 @@ impl Connection for Calls {
         headers.insert(NATS_EXPECTED_LAST_SEQUENCE, (index - 1).to_string());
         let request = Request::new().headers(headers).payload(message);
         let answer = self.request(
-            api::subject(&self.cluster.name, token, label),
+            api::subject(&self.target.name, token, label),
             request,
             &code::WRONG_SEQUENCE,
             timeout,
@@ -201,7 +211,7 @@ impl Connection for Calls {
         let body = match lookup {
             Lookup::Index(index) => json!({"seq": index}),
             Lookup::Last(token, label) => {
-                json!({"last_by_subj": api::subject(&self.cluster.name, token, label)})
+                json!({"last_by_subj": api::subject(&self.target.name, token, label)})
             }
         };
         let answer = self.call("STREAM.MSG.GET", &body, &[code::NO_MESSAGE], timeout)?;
@@ -211,13 +221,13 @@ impl Connection for Calls {
     }
 
     fn labels(&mut self, token: u64, timeout: Duration) -> Attempt<Vec<Label>> {
-        let filter = api::prefix(&self.cluster.name, token) + "*.*";
+        let filter = api::prefix(&self.target.name, token) + "*.*";
         let (mut labels, mut offset) = (Vec::new(), 0);
         loop {
             let body = json!({"subjects_filter": filter, "offset": offset});
             let page = self.call("STREAM.INFO", &body, &[], timeout)?;
             // Only a leader's answer counts.
-            api::info(&self.cluster.name, "", &page)?;
+            api::info(&self.target.name, "", &page)?;
             let subjects = page["state"]["subjects"].as_object().filter(|it| !it.is_empty());
             let Some(subjects) = subjects else { return Ok(labels) };
             labels.extend(subjects.keys().filter_map(|subject| api::label_of(subject)));
@@ -234,7 +244,7 @@ impl Connection for Calls {
             return Ok(());
         }
         // With the filter, a request that arrives late cannot purge a new stream of the same name.
-        let body = json!({"seq": index, "filter": api::prefix(&self.cluster.name, token) + ">"});
+        let body = json!({"seq": index, "filter": api::prefix(&self.target.name, token) + ">"});
         self.call("STREAM.PURGE", &body, &[], timeout).map(drop)
     }
 
@@ -242,7 +252,7 @@ impl Connection for Calls {
         self.give_up_consumer();
         let name = self.consumer_name.insert(format!("mirror-{:016x}", random())).clone();
         let settings = consumer::settings(&name, index, &self.consumer_limits);
-        let body = json!({"stream_name": self.cluster.name, "config": settings});
+        let body = json!({"stream_name": self.target.name, "config": settings});
         let subject = format!("{}.{name}", self.subject_of("CONSUMER.CREATE"));
         let created = self.request(
             subject,
@@ -266,7 +276,7 @@ impl Connection for Calls {
         let consumer =
             self.consumer.as_mut().ok_or_else(|| transient("the consumer has failed"))?;
         let timeout = timeout.max(self.timeout) + PULL_TIME;
-        let (prefix, mut pulled) = (api::prefix(&self.cluster.name, token), Vec::new());
+        let (prefix, mut pulled) = (api::prefix(&self.target.name, token), Vec::new());
         let result = self.session.run(consumer.pull(&self.client, &prefix, timeout, &mut pulled));
         if result.is_err() {
             self.give_up_consumer();

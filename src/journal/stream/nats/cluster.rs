@@ -6,11 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_nats::{ConnectError, ConnectErrorKind, ConnectOptions, ServerAddr};
-use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 
 use super::api::{self, wrong_setting};
-use super::calls::{Calls, Learned, Peer};
+use super::calls::{Calls, Peer, Target};
 use super::host::Host;
 use super::login::{self, Login};
 use super::session::{Session, transient};
@@ -31,12 +30,8 @@ pub(in crate::journal::stream) struct Cluster {
     pub(in crate::journal::stream) shown: Arc<str>,
     pub(in crate::journal::stream) login: Login,
     pub(in crate::journal::stream) tls: Tls,
-    pub(in crate::journal::stream) domain: Option<String>,
-    /// The limit of a new stream.
-    pub(in crate::journal::stream) bytes_max: Option<u64>,
-    pub(in crate::journal::stream) learned: Arc<Mutex<Learned>>,
+    pub(in crate::journal::stream) target: Target,
     hosts: Vec<Arc<Host>>,
-    pub(super) name: String,
     /// The zero of the monotonic clock.
     origin: Instant,
 }
@@ -76,11 +71,8 @@ impl Cluster {
                 ..Login::default()
             },
             tls: Tls { is_in_url: scheme == "tls", ..Tls::default() },
-            domain: None,
-            bytes_max: None,
-            learned: Arc::default(),
+            target: Target { name: name.into(), ..Target::default() },
             hosts: hosts.ok_or("has a wrong host or port")?,
-            name: name.into(),
             origin: now(),
         })
     }
@@ -89,7 +81,7 @@ impl Cluster {
     fn options(&self) -> Attempt<ConnectOptions> {
         let options = self.login.add_to(ConnectOptions::new().name("mainspring"));
         let options = options.and_then(|it| self.tls.add_to(it));
-        let last = &mut self.learned.lock().options;
+        let last = &mut self.target.learned.lock().options;
         match (options, last.clone()) {
             (Ok(options), _) => Ok(last.insert(options).clone()),
             (Err(reason), None) => Err(Failure::Refused(reason)),
@@ -106,7 +98,7 @@ impl Cluster {
             return Err(Failure::Refused(tls::awaited_first()));
         }
         let (session, client) = connected?.map_err(|error| self.explain(&peer, &error))?;
-        self.learned.lock().has_connected = true;
+        self.target.learned.lock().has_connected = true;
 
         let version = client.server_info().version;
         if version.split('.').map_while(|it| it.parse::<u32>().ok()).lt([2, 15]) {
@@ -114,14 +106,14 @@ impl Cluster {
                 version.escape_debug().collect(),
             )));
         }
-        Ok(Calls::new(self, peer, session, client, timeout))
+        Ok(Calls::new(self.target.clone(), peer, session, client, timeout))
     }
 
     /// Whether a silent server answers a handshake. Only that tells it from a frozen one.
     ///
     /// After any connect has succeeded, the settings are right, and a frozen server must not cost a second timeout.
     fn awaits_tls_first(&self, peer: &Peer, timeout: Duration) -> bool {
-        if self.tls.is_first || self.learned.lock().has_connected {
+        if self.tls.is_first || self.target.learned.lock().has_connected {
             return false;
         }
         let tls = Tls { is_first: true, ..self.tls.clone() };
@@ -186,7 +178,7 @@ impl Servers for Cluster {
     fn connect(&self, address: usize, timeout: Duration) -> Attempt<Box<dyn Connection>> {
         let is_token =
             |it: &str| !it.is_empty() && !it.contains(|c: char| c <= ' ' || ".*>".contains(c));
-        if !self.domain.as_deref().is_none_or(is_token) {
+        if !self.target.domain.as_deref().is_none_or(is_token) {
             return Err(wrong_setting("a domain is one word, without `.`, `*` and `>`"));
         }
 
@@ -208,7 +200,7 @@ impl Servers for Cluster {
     }
 
     fn piece_bytes(&self) -> usize {
-        self.learned.lock().piece_bytes.unwrap_or(PIECE_BYTES)
+        self.target.learned.lock().piece_bytes.unwrap_or(PIECE_BYTES)
     }
 
     fn monotonic(&self) -> Duration {

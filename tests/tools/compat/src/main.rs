@@ -1,8 +1,8 @@
 //! Do two builds work together? `tests/tools/compat/run` builds this program in both trees, and starts it.
 //!
-//! `trials`, `services`, `routers`, `recalls` and `streams` list what is tried, and `process` runs the programs. `typed`
-//! has programs that use only what the first release has. `typed_services` needs commit cbebb1c, which also brought the
-//! feature `websocket`; so that feature tells the two apart. `typed_journal` needs the feature `jetstream`.
+//! `trials`, `services`, `routers`, `recalls` and `streams` list what is tried, and `process` runs the programs.
+//! `typed` has programs that use only what the first release has. `typed_services` needs commit cbebb1c, which also
+//! brought the feature `websocket`; so that feature tells the two apart. `typed_journal` needs the feature `jetstream`.
 
 #![allow(clippy::print_stdout, reason = "the program reports, and its parts talk through pipes")]
 
