@@ -2,18 +2,24 @@
 //!
 //! A second signal of the same kind has its default effect at once. A run needs that if its output is a pipe that is no
 //! longer read: it could never end in order. SIGHUP is the exception: a terminal that closes may cause two.
+//!
+//! The system gives no signal its default effect in process 1 of a container. There, a handler exits in its place.
 
 use std::fmt;
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::os::unix::net::UnixStream;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
+
+/// For each [`Signal`], whether the command has yet to catch it.
+static IS_UNCAUGHT: LazyLock<[Arc<AtomicBool>; 3]> =
+    LazyLock::new(|| [true; 3].map(|it| Arc::new(it.into())));
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Signal {
@@ -47,17 +53,41 @@ impl Signal {
 
     /// Returns a socket that becomes readable at the first signal of this kind.
     pub(crate) fn catch(self) -> io::Result<UnixStream> {
-        let signal = self.number();
         let (ours, handlers) = UnixStream::pair()?;
-        if signal != SIGHUP {
-            let seen = Arc::new(AtomicBool::new(false));
-            // Handlers run in the order of their registration: the first signal finds the flag unset, and sets it.
-            flag::register_conditional_default(signal, Arc::clone(&seen))?;
-            flag::register(signal, seen)?;
-        }
-        low_level::pipe::register(signal, handlers)?;
+        self.catch_into(handlers, &Arc::default())?;
         Ok(ours)
     }
+
+    /// Has the signal write to a socket, and set `seen`. If it finds that set, it ends the process.
+    pub(crate) fn catch_into(self, socket: UnixStream, seen: &Arc<AtomicBool>) -> io::Result<()> {
+        let signal = self.number();
+        if signal != SIGHUP {
+            // Handlers run in the order of their registration: the first signal finds the flag unset, and sets it.
+            self.end_process_if(seen)?;
+            flag::register(signal, Arc::clone(seen))?;
+        }
+        low_level::pipe::register(signal, socket)?;
+        // Relaxed: a handler that still sees the old value acts on a signal that has come during this call.
+        IS_UNCAUGHT[self as usize].store(false, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn end_process_if(self, condition: &Arc<AtomicBool>) -> io::Result<()> {
+        let (signal, condition) = (self.number(), Arc::clone(condition));
+        if std::process::id() == 1 {
+            flag::register_conditional_shutdown(signal, self.exit_code().into(), condition)
+                .map(drop)
+        } else {
+            flag::register_conditional_default(signal, condition).map(drop)
+        }
+    }
+}
+
+/// Has SIGINT and SIGTERM end process 1, as they end any other process, until the command catches them.
+pub(crate) fn heed_as_first_process() -> io::Result<()> {
+    let signals = [Signal::Interrupt, Signal::Terminate].into_iter();
+    let mut heeded = signals.filter(|it| std::process::id() == 1 && !it.is_ignored());
+    heeded.try_for_each(|signal| signal.end_process_if(&IS_UNCAUGHT[signal as usize]))
 }
 
 /// The caught signals of a command whose main thread waits for input.

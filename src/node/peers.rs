@@ -23,6 +23,11 @@ use super::wire::{Abilities, Close, Ready};
 
 /// How many first dials of other nodes are under way at once.
 const TURNS: usize = 4;
+/// How many addresses that have not answered are dialled again at once: ten names with two IP versions.
+///
+/// Linux charges each datagram for an absent neighbour to the socket for three seconds, and a dial sends about six. The
+/// usual limit of a socket has room for 180.
+const REDIALS: usize = 20;
 
 /// One run of another node.
 #[derive(Debug)]
@@ -216,6 +221,7 @@ pub(super) struct Peers {
     dialling: Mutex<HashSet<SocketAddr>>,
     dial_ended: Notify,
     turns: Semaphore,
+    redials: Semaphore,
     /// Runs of nodes that have left, the latest last.
     departed: Mutex<VecDeque<NodeId>>,
 }
@@ -251,6 +257,7 @@ impl Peers {
             dialling: Mutex::default(),
             dial_ended: Notify::new(),
             turns: Semaphore::new(TURNS),
+            redials: Semaphore::new(REDIALS),
             departed: Mutex::default(),
         }
     }
@@ -304,6 +311,11 @@ impl Peers {
 
     pub(super) async fn wait_for_turn(&self) -> SemaphorePermit<'_> {
         self.turns.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// Waits until few addresses without a node are being dialled. They take turns in the order of their calls.
+    pub(super) async fn wait_to_redial(&self) -> SemaphorePermit<'_> {
+        self.redials.acquire().await.expect("the semaphore is never closed")
     }
 
     /// Uses a connection that this node has dialled, unless there is a better one. Returns what to tell the other side.

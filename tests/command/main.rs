@@ -2,6 +2,7 @@
 
 #![cfg(all(feature = "cli", not(loom), target_os = "linux"))]
 
+mod container;
 mod demo;
 mod journal;
 #[path = "../support/namespaces.rs"]

@@ -90,6 +90,17 @@ fn nodes_with_only_ipv6_find_each_other_by_a_name_of_both_families() {
 }
 
 #[test]
+fn a_link_local_address_can_name_its_interface() {
+    if !is_inside(&["ip address add fe80::7/64 dev lo nodad"]) {
+        return;
+    }
+    let nodes = Nodes::new();
+    let seed = start(nodes.builder("seed", &[]).listen("[fe80::7%lo]:7001"));
+    let node = start(nodes.builder("node", &[]).listen("[::]:7002").join(["[fe80::7%lo]:7001"]));
+    assert_eq!(stated(&seed, &node), "fe80::7");
+}
+
+#[test]
 fn a_node_of_both_families_states_to_each_peer_an_address_of_its_family() {
     if !is_inside(&[IPV4, IPV6]) {
         return;

@@ -11,9 +11,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use signal_hook::consts::{SIGINT, SIGTERM};
-use signal_hook::{flag, low_level};
 
+use crate::command::signal::Signal;
 use crate::command::stderr;
 
 /// Whether the demo is over.
@@ -69,12 +68,9 @@ impl Signals {
     pub(super) fn catch() -> io::Result<Self> {
         let (ours, handlers) = UnixStream::pair()?;
         let seen = Arc::new(AtomicBool::new(false));
-        for signal in [SIGINT, SIGTERM] {
-            // Handlers run in the order of their registration: the first signal finds the flag unset, and sets it.
-            flag::register_conditional_default(signal, Arc::clone(&seen))?;
-            flag::register(signal, Arc::clone(&seen))?;
-            low_level::pipe::register(signal, handlers.try_clone()?)?;
-            stderr::hurry_at(signal)?;
+        for signal in [Signal::Interrupt, Signal::Terminate] {
+            signal.catch_into(handlers.try_clone()?, &seen)?;
+            stderr::hurry_at(signal.number())?;
         }
         Ok(Self(ours))
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::ArgAction;
 use mainspring::Engine;
-use mainspring::node::{Builder, Node};
+use mainspring::node::{Builder, Node, StartError};
 use tokio::runtime::Runtime;
 
 use super::early_end::{EarlyEnd, FAREWELL, OnEarlyEnd, Reload};
@@ -114,7 +114,10 @@ impl ConnectionArgs {
         reloads.extend(self.keys.reload(started.clone()));
         let early_end = EarlyEnd::catch_signals(action, reloads)?;
 
-        let node = Arc::new(builder.start(engine).map_err(Error::Start)?);
+        let node = Arc::new(builder.start(engine).map_err(|error| match error {
+            StartError::File { .. } if !self.keys.are_given() => Error::StateDir(error),
+            _ => Error::Start(error),
+        })?);
         let leaving = started.get_or_init(|| node.clone()).clone();
         early_end.set_leave(move || _ = leaving.leave(FAREWELL).wait());
         let listen = self.listen.as_deref();

@@ -19,6 +19,8 @@ pub(crate) enum Error {
     Secret { name: String, source: SecretsError },
     /// The node could not start.
     Start(StartError),
+    /// The node could not use the folder in which the nodes of a user meet.
+    StateDir(StartError),
     /// A name or an option of a topic or a service cannot be one.
     Topic(TopicError),
     /// Another node refuses this one.
@@ -85,7 +87,11 @@ impl Error {
 
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
-            Self::Usage(_) | Self::Secret { .. } | Self::Start(_) | Self::Topic(_) => 2,
+            Self::Usage(_)
+            | Self::Secret { .. }
+            | Self::Start(_)
+            | Self::StateDir(_)
+            | Self::Topic(_) => 2,
             Self::Websocket(WebsocketError::Bind { .. } | WebsocketError::System(_)) => 1,
             Self::Websocket(_) => 2,
             Self::Refused { .. } | Self::Replaced | Self::Denied(_) => 3,
@@ -116,6 +122,11 @@ impl fmt::Display for Error {
             Self::Usage(what) => f.write_str(what),
             Self::Secret { name, source } => write!(f, "{name}: {source}"),
             Self::Start(error) => error.fmt(f),
+            Self::StateDir(error) => write!(
+                f,
+                "{error}. Nodes without a secret meet in that folder: name another one with --state-dir, or \
+                 give --secret-file and --join"
+            ),
             Self::Topic(error) => error.fmt(f),
             Self::Refused { address, reason } => write!(f, "refused by {address}: {reason}"),
             Self::Replaced => f.write_str("another node has started under the name of this one"),
@@ -179,7 +190,7 @@ impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
             Self::Secret { source, .. } => Some(source),
-            Self::Start(error) => Some(error),
+            Self::Start(error) | Self::StateDir(error) => Some(error),
             Self::Topic(error) => Some(error),
             Self::Refused { reason, .. } => Some(reason),
             Self::Websocket(error) => Some(error),

@@ -87,7 +87,7 @@ impl From<FrameError> for GreetingError {
 
 async fn greet_back(core: &Arc<Core>, connection: &Connection) -> Result<(), GreetingError> {
     let (mut send, recv) = connection.accept_bi().await.map_err(|_| GreetingError::Broken)?;
-    let mut recv = Reader::new(recv, FRAME_MAX);
+    let mut recv = Reader::new(recv, connection, FRAME_MAX);
     let (hello, introduction): (Hello, _) = read_extended(&mut recv).await?;
     let introduction: Introduction = introduction.unwrap_or_default();
     let hello = Hello { id: introduction.complete(hello.id), ..hello };

@@ -166,7 +166,7 @@ async fn greet(
     known: Option<&Peer>,
 ) -> Result<NodeId, DialError> {
     let (mut send, recv) = connection.open_bi().await?;
-    let mut recv = Reader::new(recv, FRAME_MAX);
+    let mut recv = Reader::new(recv, connection, FRAME_MAX);
     let address = core.address_for(connection);
     let hello = Hello { address, ..core.transport.hello(core.id.clone(), dial) };
     write_frame(&mut send, &(hello, Introduction::of(&core.id))).await?;

@@ -1,7 +1,7 @@
 //! Seeds: the addresses to join, which a node dials for as long as it runs.
 //!
 //! One task looks a seed's name up, again and again. Each address that it finds gets a task of its own, so the
-//! addresses are dialled side by side.
+//! addresses are dialled side by side. Those that have not answered take turns, or they would fill the node's socket.
 //!
 //! A seed that was killed and started again knows no other node, and ignores the packets of its earlier connections.
 //! So a node dials the address again as soon as the connection falls silent, and keeps that connection meanwhile.
@@ -172,11 +172,19 @@ impl Seed {
         let mut pauses = RetryPauses::new(PAUSE_MIN, SILENT_PAUSE_MAX);
         let mut silent: Option<Silent> = None;
         let mut is_first = true;
-        while self.keeps(address) {
+        let mut is_absent = false;
+        loop {
+            let turn = if is_absent { Some(self.core.peers.wait_to_redial().await) } else { None };
+            if !self.keeps(address) {
+                return;
+            }
             let began = now();
             let reached = self.reach(address, silent.as_ref(), is_first).await;
+            drop((turn, first_dial.take()));
             is_first = false;
-            drop(first_dial.take());
+            // A member that is silent may return at any moment, and its subscriptions wait for that.
+            is_absent = matches!(reached, Err(DialError::NoAnswer(_)))
+                && silent.as_ref().is_none_or(|it| it.peer.is_over());
 
             let next = match reached {
                 Ok(Some(peer)) => {

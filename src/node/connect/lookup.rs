@@ -28,7 +28,8 @@ pub(in crate::node) struct Resolver(pub(in crate::node) Arc<Lookup>);
 
 impl Resolver {
     pub(in crate::node) fn system() -> Self {
-        Self(Arc::new(|text| Ok(text.to_socket_addrs()?.collect())))
+        // The system reads an address with the name of an interface only without its brackets.
+        Self(Arc::new(|text| Ok(text.replace(['[', ']'], "").to_socket_addrs()?.collect())))
     }
 }
 
@@ -124,7 +125,8 @@ fn fixed_ips(host: &str) -> io::Result<Vec<IpAddr>> {
     }
 
     // The system also reads short numeric forms such as `127.1`, and the name of an interface behind `%`.
-    let has_interface = host.split_once('%').is_some_and(|(ip, _)| ip.parse::<Ipv6Addr>().is_ok());
+    let bare = host.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(host);
+    let has_interface = bare.split_once('%').is_some_and(|(ip, _)| ip.parse::<Ipv6Addr>().is_ok());
     let is_numeric =
         host.split('.').count() > 3 && host.chars().all(|c| c.is_ascii_digit() || c == '.');
     let is_name = host.chars().all(|c| c.is_alphanumeric() || "-._".contains(c));

@@ -58,8 +58,9 @@ pub(super) async fn serve(
         while let Ok((send, recv)) = connection.accept_bi().await {
             let (server, peer, streams) = (core.clone(), peer.clone(), streams.clone());
             core.tasks.spawn(async move {
+                let recv = server.reader(recv, &streams.connection);
                 if let Err(FrameError::Malformed) =
-                    answer(&server, &peer, &streams, send, server.reader(recv)).await
+                    answer(&server, &peer, &streams, send, recv).await
                 {
                     streams.connection.close(Close::Malformed.into(), b"malformed");
                 }

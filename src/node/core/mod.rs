@@ -73,8 +73,8 @@ impl Core {
     }
 
     /// Returns the reader for a new stream.
-    pub(crate) fn reader(&self, stream: RecvStream) -> Reader {
-        Reader::new(stream, self.limits.read_ahead())
+    pub(crate) fn reader(&self, stream: RecvStream, connection: &Connection) -> Reader {
+        Reader::new(stream, connection, self.limits.read_ahead())
     }
 
     /// Returns the address of the socket. After the end, it is the node's address at its start.

@@ -66,9 +66,12 @@ impl<'a, T: Message> SubscribeOptions<'a, T> {
     /// # Closing a worker or a server
     ///
     /// After [`Receiver::close`], a stage or a server gets `Closed` when no further job comes, and can finish its last
-    /// jobs after that. The replies of such a server outlive its receiver. A job that is given back then needs another
-    /// worker. After `Topic::drain` or `Node::leave` alone, or if the receiver becomes a stage only after its close,
-    /// `Closed` comes when all jobs are finished.
+    /// jobs after that. The replies of such a server outlive its receiver, but not its node. A job that is given back
+    /// then needs another worker.
+    ///
+    /// If other threads or tasks finish the jobs, call [`Topic::drain`] or `Service::drain` instead, and read until
+    /// `Closed`. That comes exactly when all jobs are finished. So it does after `Node::leave` alone, or if the receiver
+    /// becomes a stage only after its close.
     ///
     /// The last worker or server also gets the jobs that wait in the pool, within the usual limits: its prefetch, and
     /// one repeat at a time. Any worker can become the last one. So read with a time limit, and finish the open jobs

@@ -21,7 +21,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use quinn::{ReadError, RecvStream, VarInt};
+use quinn::{Connection, ReadError, RecvStream, VarInt};
 use tokio::time::{Sleep, sleep};
 
 use super::readiness::Readiness;
@@ -37,6 +37,8 @@ const RESET_LOOK: Duration = Duration::from_millis(50);
 /// The receiving half of a stream.
 pub(crate) struct Reader {
     stream: RecvStream,
+    /// quinn reports the end of the connection to a stream only when that has no piece left.
+    connection: Connection,
     has_piece: Readiness,
     next_look: Option<Pin<Box<Sleep>>>,
     reassembly: Reassembly,
@@ -59,9 +61,14 @@ impl Reader {
     /// Takes over a stream that was never read. The reader stops taking pieces when it holds more than `bytes_max`.
     ///
     /// The last piece can lie one window beyond that limit.
-    pub(in crate::node) fn new(stream: RecvStream, bytes_max: usize) -> Self {
+    pub(in crate::node) fn new(
+        stream: RecvStream,
+        connection: &Connection,
+        bytes_max: usize,
+    ) -> Self {
         Self {
             stream,
+            connection: connection.clone(),
             has_piece: Readiness::new(),
             next_look: None,
             reassembly: Reassembly::new(bytes_max),
@@ -133,7 +140,8 @@ impl Reader {
 
     /// Takes pieces out of quinn for later reads, and waits for the end of the stream. Cancel safe.
     ///
-    /// A full reader learns only of a reset. Each other end comes behind the pieces that it has left in quinn.
+    /// A full reader learns only of a reset, and of a lost connection that leaves it a gap. Each other end comes
+    /// behind the pieces that it has left in quinn.
     pub(in crate::node) async fn read_ahead(&mut self) -> StreamEnd {
         loop {
             if let Err(end) = poll_fn(|cx| self.poll_piece(cx, &mut [])).await {
@@ -189,11 +197,18 @@ impl Reader {
         let gap = self.reassembly.first_gap();
         self.next_look = None;
         // A read of no bytes shows the offset, and gives the peer no credit.
-        while Some(ready!(self.poll_chunk(cx, 0))?.offset) != gap {
+        loop {
+            // Before the look, since the piece can arrive together with the end.
+            let is_gap_final = gap.is_some() && self.connection.close_reason().is_some();
+            if Some(ready!(self.poll_chunk(cx, 0))?.offset) == gap {
+                return Poll::Ready(Ok(()));
+            }
+            if is_gap_final {
+                return Poll::Ready(Err(StreamEnd::Broken));
+            }
             let pause = if gap.is_some() { GAP_LOOK } else { RESET_LOOK };
             ready!(self.next_look.insert(Box::pin(sleep(pause))).as_mut().poll(cx));
         }
-        Poll::Ready(Ok(()))
     }
 
     fn poll_chunk(
@@ -275,7 +290,8 @@ mod tests {
             // The first byte shows that the handshake is over.
             let mut send = near.unwrap().open_uni().await.unwrap();
             send.write_all(&[0]).await.unwrap();
-            let mut reader = Reader::new(far.unwrap().accept_uni().await.unwrap(), BYTES_MAX);
+            let far = far.unwrap();
+            let mut reader = Reader::new(far.accept_uni().await.unwrap(), &far, BYTES_MAX);
             reader.read_exact(&mut [0]).await.unwrap();
 
             *losses.lock() = lost;
@@ -311,6 +327,28 @@ mod tests {
             assert!(
                 poll_fn(|cx| Poll::Ready(pin!(reader.read_ahead()).poll(cx))).await.is_pending()
             );
+            assert_eq!(reader.read_to_end(usize::MAX).await, Ok(Some(content())));
+        });
+    }
+
+    /// Subscriptions, skips and the links of objects all read so.
+    #[test]
+    fn a_full_reader_learns_that_a_broken_connection_will_never_close_its_gap() {
+        with_stream(1, async |_send, mut reader| {
+            poll_fn(|cx| reader.poll_piece(cx, &mut [])).await.unwrap();
+            assert!(reader.reassembly.is_full() && reader.reassembly.first_gap().is_some());
+            reader.connection.close(0_u8.into(), b"");
+            assert_eq!(reader.read(&mut [0]).await, Err(StreamEnd::Broken));
+        });
+    }
+
+    #[test]
+    fn a_full_reader_without_a_gap_loses_nothing_by_a_broken_connection() {
+        with_stream(0, async |mut send, mut reader| {
+            send.finish().unwrap();
+            reader.read_ahead_during(send.stopped()).await.unwrap();
+            reader.connection.close(0_u8.into(), b"");
+            reader.read_ahead_during(sleep(2 * RESET_LOOK)).await;
             assert_eq!(reader.read_to_end(usize::MAX).await, Ok(Some(content())));
         });
     }

@@ -172,7 +172,9 @@ impl Network {
             (Waker::from(neighbour.clone()), neighbour.violation.subscribe());
         while let Ok(connection) = peer.connected().await {
             let streams = if self.core.id < peer.id {
-                open(&connection, LINK).await.map(|(send, recv)| (send, self.core.reader(recv)))
+                open(&connection, LINK)
+                    .await
+                    .map(|(send, recv)| (send, self.core.reader(recv, &connection)))
             } else {
                 opened.recv().await
             };

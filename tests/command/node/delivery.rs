@@ -127,11 +127,21 @@ fn a_time_out_lists_all_lines_whether_the_subscriber_is_missing_or_stuck() {
         let _stuck = (rest == "stuck").then(|| topic.subscribe().unwrap());
         let output = user.run(&["publish", "t", "in", "--timeout", "500ms", "-u", rest]);
         assert_eq!(output.status.code(), Some(1));
-        assert!(text(&output.stderr).contains("for 500ms"), "{output:?}");
+        let said = text(&output.stderr);
+        assert!(said.contains("for 500ms") && !said.contains("has left"), "{said}");
         let mut listed = user.lines(rest);
         listed.sort();
         assert!(listed == lines, "{rest}: {} lines", listed.len());
     }
+}
+
+#[test]
+fn an_unusable_state_folder_names_both_remedies() {
+    let user = User::new();
+    fs::write(user.path(".local"), "").unwrap();
+    let output = user.run(&["members"]);
+    let said = text(&output.stderr);
+    assert!(said.contains("--state-dir") && said.contains("--secret-file"), "{said}");
 }
 
 #[test]

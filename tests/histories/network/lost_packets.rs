@@ -44,7 +44,8 @@ struct Pair {
 }
 
 impl Pair {
-    fn new(unhandled_max: usize) -> Self {
+    /// Takes the `unhandled_max` of the near and of the far node.
+    fn new(unhandled_max: [usize; 2]) -> Self {
         let mut network = Network::default();
         let secret = Secret::generate();
         let mut start = |run: Run, name, seeds: &[String]| {
@@ -52,7 +53,7 @@ impl Pair {
             builder
                 .runtime(tokio::runtime::Handle::current())
                 .simulated(network.plug(run, run as u16), run)
-                .unhandled_max(unhandled_max)
+                .unhandled_max(unhandled_max[usize::from(run == FAR)])
                 .start(&Engine::new())
                 .unwrap()
         };
@@ -122,7 +123,7 @@ fn message(number: usize) -> Bytes {
 fn run(unhandled_max: usize, scenario: impl AsyncFnOnce(&Pair)) {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_time().start_paused(true).build().unwrap().block_on(async {
-        let pair = Pair::new(unhandled_max);
+        let pair = Pair::new([unhandled_max; 2]);
         let played = timeout(Duration::from_secs(60), async {
             pair.warm_up().await;
             scenario(&pair).await;
@@ -226,6 +227,34 @@ fn a_full_reader_still_takes_the_repeated_packets() {
         for message in &messages {
             assert!(receiver.recv_async().await.unwrap().1 == message);
         }
+    });
+}
+
+/// The reader is full behind a gap when the line is cut. The cut breaks the connection, and ends no subscription.
+#[test]
+fn a_subscription_goes_on_after_an_outage_that_follows_a_lost_packet() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_time().start_paused(true).build().unwrap().block_on(async {
+        let pair = Pair::new([2 << 20, 16 << 20]);
+        let open =
+            |node: &Node| node.topic_options().message_max(8 << 20).open::<Bytes>("scans").unwrap();
+        let (topic, mut scans) = (open(&pair.near), open(&pair.far).subscribe().unwrap());
+        let (mut publisher, scan) = (topic.publisher(), Bytes::from(vec![7; 6_000_000]));
+        for _ in 0..2 {
+            publisher.send_async(scan.clone()).await.unwrap();
+            scans.recv_async().await.unwrap();
+        }
+        scans.try_recv().ok();
+        topic.flush().await;
+
+        let losses = [&[false; 10][..], &[true], &[false; 2000], &[true; 100_000]].concat();
+        pair.losses.lock().extend(losses);
+        publisher.send_async(scan.clone()).await.unwrap();
+        assert!(timeout(Duration::from_secs(16), scans.recv_async()).await.is_err());
+        pair.losses.lock().clear();
+        assert!(
+            timeout(Duration::from_secs(60), scans.recv_async()).await.unwrap().unwrap().1 == scan
+        );
     });
 }
 

@@ -1,6 +1,8 @@
 //! Datagrams in memory. No socket of the system is opened. `lost_packets` has scenarios that lose chosen datagrams,
-//! and `line` a network with a limited rate. `entropy` replaces the random bytes of the system.
+//! `absent` those with addresses without a node, and `line` a network with a limited rate.
+//! `entropy` replaces the random bytes of the system.
 
+mod absent;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod entropy;
 pub mod line;

@@ -34,7 +34,7 @@ const PLAIN: Settings = Settings {
 };
 
 pub const REQUIRED: &[(&str, &str)] =
-    &[("scene", "Request LargeJob GivenBack Broken OtherInput LostBatch Close")];
+    &[("scene", "Request LargeJob GivenBack Broken BadJobs OtherInput LostBatch Close")];
 
 #[derive(Clone, Copy, Debug)]
 pub enum Scene {
@@ -42,17 +42,19 @@ pub enum Scene {
     LargeJob,
     GivenBack,
     Broken,
+    BadJobs,
     OtherInput,
     LostBatch,
     Close,
 }
 
 impl Scene {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Request,
         Self::LargeJob,
         Self::GivenBack,
         Self::Broken,
+        Self::BadJobs,
         Self::OtherInput,
         Self::LostBatch,
         Self::Close,
@@ -66,6 +68,7 @@ impl Scene {
             Self::LargeJob => topics::large_job(line, busy_topics).await,
             Self::GivenBack => pools::given_back(boss, staff, choose(pools::LIMITS)).await,
             Self::Broken => pools::broken(boss, staff).await,
+            Self::BadJobs => pools::bad_jobs(boss, staff, fastrand::bool()).await,
             Self::OtherInput => pools::other_input(boss, staff, choose(pools::Style::ALL)).await,
             Self::LostBatch => stages::lost_batch(boss, staff).await,
             Self::Close => {

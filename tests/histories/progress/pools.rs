@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use mainspring::Receiver;
 use mainspring::node::{Delivery, Node, Slow, Topic, Undeliverable};
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{PLAIN, far_and_near, job, next, run, until, worker};
@@ -64,8 +64,58 @@ pub async fn broken(boss: &Node, staff: &Node) {
         assert!(theirs.give_back(&broken, seq));
         earliest = Instant::now() + Duration::from_millis(100 << repeats);
     }
-    assert!(timeout(Duration::from_secs(3), broken.recv_async()).await.is_err());
+    assert!(timeout(Duration::from_secs(8), broken.recv_async()).await.is_err());
     assert_eq!(next(&mut busy).await.repeats, REPEATS);
+}
+
+/// Runs a worker that gives back each job for which `fails` holds. Returns the numbers of the other ones.
+fn spawn_worker(
+    staff: &Node,
+    topic: &str,
+    prefetch: usize,
+    mut fails: impl FnMut(u8) -> bool + Send + 'static,
+) -> UnboundedReceiver<u8> {
+    let theirs = staff.topic::<Bytes>(topic).unwrap();
+    let mut inbox = theirs.subscribe_options().pool("workers").prefetch(prefetch).open().unwrap();
+    let (tell, finished) = unbounded_channel();
+    tokio::spawn(async move {
+        while let Ok((seq, message)) = inbox.recv_async().await {
+            match fails(message[0]) {
+                true => assert!(theirs.give_back(&inbox, seq)),
+                false => tell.send(message[0]).unwrap(),
+            }
+        }
+    });
+    finished
+}
+
+/// Each third job fails at any worker, and the only untried one is in a long job of this pool, or of another one.
+pub async fn bad_jobs(boss: &Node, staff: &Node, is_own_job: bool) {
+    const JOBS: u8 = 90;
+    let jobs = boss.topic_options().capacity(4).open::<Bytes>("bad jobs").unwrap();
+    let mut busy = staff
+        .topic::<Bytes>(jobs.name())
+        .unwrap()
+        .subscribe_options()
+        .pool("workers")
+        .prefetch(1)
+        .open()
+        .unwrap();
+    if is_own_job {
+        jobs.publisher().send_async(job(u8::MAX, 1)).await.unwrap();
+        next(&mut busy).await;
+    }
+    let mut finished = spawn_worker(staff, jobs.name(), 2, |number| number % 3 == 0);
+    jobs.wait_for_subscribers(2).await.unwrap();
+
+    let (mut publisher, mut undelivered) = (jobs.publisher(), jobs.undelivered());
+    for number in 0..JOBS {
+        publisher.send_async(job(number, 1)).await.unwrap();
+    }
+    for _ in 0..JOBS / 3 {
+        assert!(finished.recv().await.is_some() && finished.recv().await.is_some());
+        assert_eq!(next(&mut undelivered).await.message[0] % 3, 0);
+    }
 }
 
 /// How a worker reads two pools.
@@ -132,6 +182,52 @@ fn a_repeat_does_not_wait_for_a_hung_worker() {
 #[test]
 fn a_broken_worker_gets_a_repeat_later_each_time_and_never_its_last_try() {
     far_and_near(broken);
+}
+
+#[test]
+fn bad_jobs_do_not_fill_a_pool_beside_a_worker_with_a_long_job() {
+    for is_own_job in [true, false] {
+        far_and_near(async |boss, staff| bad_jobs(boss, staff, is_own_job).await);
+    }
+}
+
+/// The broken worker has finished some jobs before, and the publisher hears of these together with its first failures.
+#[test]
+fn a_worker_that_breaks_costs_no_job_beside_a_slow_one() {
+    const JOBS: u8 = 20;
+    far_and_near(async |boss, staff| {
+        let jobs = boss.topic::<Bytes>("jobs").unwrap();
+        let mut slow = hung_worker(&jobs, staff).await;
+        let mut tries = 0..;
+        let mut finished = spawn_worker(staff, "jobs", 64, move |_| tries.next() >= Some(3));
+        jobs.wait_for_subscribers(2).await.unwrap();
+        jobs.broadcaster().send_batch((0..JOBS).map(|number| job(number, 1))).unwrap();
+
+        for _ in 3..JOBS {
+            sleep(Duration::from_secs(20)).await;
+            assert_eq!(jobs.stats().undelivered, 0);
+            next(&mut slow).await;
+        }
+        assert_eq!(std::iter::from_fn(|| finished.try_recv().ok()).count(), 3);
+    });
+}
+
+#[test]
+fn a_last_try_waits_for_an_untried_worker_that_gets_on() {
+    far_and_near(async |boss, staff| {
+        let jobs = boss.topic::<Bytes>("jobs").unwrap();
+        let mut slow = hung_worker(&jobs, staff).await;
+        let _finished = spawn_worker(staff, "jobs", 64, |number| number < 5);
+        jobs.wait_for_subscribers(2).await.unwrap();
+        jobs.broadcaster().send_batch((0..20).map(|number| job(number, 1))).unwrap();
+
+        let mut open = 5;
+        while open > 0 {
+            sleep(Duration::from_secs(4)).await;
+            assert_eq!(jobs.stats().undelivered, 0);
+            open -= u8::from(next(&mut slow).await.message[0] < 5);
+        }
+    });
 }
 
 #[test]

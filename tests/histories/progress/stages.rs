@@ -102,6 +102,62 @@ fn a_receiver_closes_before_it_has_handled_the_rest() {
     }
 }
 
+/// A wait for the rest in front of `Closed` would use up each of these limits.
+#[test]
+fn a_program_that_commits_after_closed_keeps_within_limits_of_a_second() {
+    const LIMIT: Duration = Duration::from_secs(1);
+    far_and_near(async |boss, staff| {
+        let mut server = staff.service::<u8, u8>("echo").unwrap().serve().unwrap();
+        let service = boss.service::<u8, u8>("echo").unwrap();
+        service.wait_for_servers(1).await.unwrap();
+        let ask = service.ask(7).within(LIMIT);
+        let answer = async { close_and_read(&mut server).await.remove(0).1.send(7).unwrap() };
+        assert_eq!(tokio::join!(ask, answer).0, Ok(7));
+
+        let rows = boss.topic_options().job_timeout(LIMIT).redeliver(0).open("rows").unwrap();
+        let mut stage = worker(staff, "rows");
+        stage.stage();
+        rows.publisher().send_async(job(1, 1)).await.unwrap();
+        next(&mut stage).await;
+        stage.close();
+        let commit = async {
+            assert!(stage.recv_async().await.is_err());
+            stage.handled(Seq::MAX);
+        };
+        assert!(tokio::join!(staff.leave(LIMIT), commit).0);
+        assert_eq!(rows.stats().undelivered, 0);
+    });
+}
+
+#[test]
+fn after_a_drain_closed_comes_only_when_other_tasks_have_finished_the_rest() {
+    const WORK: Duration = Duration::from_secs(10);
+    far_and_near(async |boss, staff| {
+        let rows = boss.topic::<Bytes>("rows").unwrap();
+        let mut stage = worker(staff, "rows");
+        stage.stage();
+        rows.publisher().send_async(job(1, 1)).await.unwrap();
+        next(&mut stage).await;
+        let drained = staff.topic::<Bytes>("rows").unwrap().drain(&stage);
+        assert!(timeout(WORK, stage.recv_async()).await.is_err());
+        stage.handled(Seq::MAX);
+        assert!(stage.recv_async().await.is_err() && drained.await);
+
+        let (service, theirs) =
+            (boss.service::<u8, u8>("echo").unwrap(), staff.service::<u8, u8>("echo").unwrap());
+        let mut server = theirs.serve().unwrap();
+        service.wait_for_servers(1).await.unwrap();
+        let ask = service.ask(7);
+        let (number, reply) = next(&mut server).await;
+        let _drained = theirs.drain(&server);
+        assert!(timeout(WORK, server.recv_async()).await.is_err());
+        reply.send(number).unwrap();
+        assert!(server.recv_async().await.is_err());
+        drop((server, theirs));
+        assert_eq!(ask.await, Ok(7));
+    });
+}
+
 #[test]
 fn a_stage_closes_behind_more_than_its_publisher_keeps() {
     for slow in [Slow::Wait, Slow::Skip] {

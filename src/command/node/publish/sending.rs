@@ -57,6 +57,7 @@ impl Sending<'_> {
         let sent = self.send_all(&mut input, &mut to, &mut errors).await;
         self.bar.finish_and_clear();
         if let Err(stop) = sent {
+            self.undelivered.note_stop(stop.reason());
             let is_timeout = stop == Stop::Timeout;
             errors.extend(self.args.timeout.filter(|_| is_timeout).map(Error::Timeout));
             let to_end = is_timeout && self.args.undelivered.is_some();

@@ -7,7 +7,7 @@ use std::path::Path;
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use mainspring::Receiver;
-use mainspring::node::Undelivered;
+use mainspring::node::{Ended, Undeliverable, Undelivered};
 use parking_lot::Mutex;
 
 use super::list_file::ListFile;
@@ -30,6 +30,8 @@ struct State {
     file: Option<ListFile>,
     lines: u64,
     reason: String,
+    /// Why the command has given up.
+    stop: Option<&'static str>,
     /// Why the file is not complete.
     failure: Option<Error>,
 }
@@ -73,13 +75,23 @@ impl List {
         }
     }
 
+    /// The command gives up, and is about to leave.
+    pub(super) fn note_stop(&self, reason: &'static str) {
+        self.state.lock().stop = Some(reason);
+    }
+
     /// Adds what the topic reports, until the node has left.
     pub(super) fn collect(&self, mut reports: Receiver<Undelivered<Bytes>>) {
         let (mut seen, mut new) = (Ranges::default(), Vec::new());
         while reports.recv_batch(BATCH, |_, report| new.push(report)).is_ok() {
             // Each subscriber that lacks a broadcast has a report of it.
             new.retain(|report| report.seq.is_none_or(|seq| seen.insert(seq.get())));
-            let reason = new.last().map(|last| last.reason.to_string()).unwrap_or_default();
+            let stop = self.state.lock().stop;
+            let reason = match (new.last().map(|last| &last.reason), stop) {
+                // The node that has left is that of the command.
+                (Some(Undeliverable::Ended(Ended::Left)), Some(stop)) => stop.to_owned(),
+                (reason, _) => reason.map(ToString::to_string).unwrap_or_default(),
+            };
             self.add(new.drain(..).map(|report| report.message), &reason);
         }
         if reports.missed() > 0 {

@@ -145,7 +145,7 @@ impl Following {
 
     async fn follow_stream(&self, connection: &Connection) -> Result<Infallible, FrameError> {
         let (mut send, recv) = connection.open_bi().await.map_err(|_| FrameError::Broken)?;
-        let mut recv = Reader::new(recv, Limits::DEFAULT.read_ahead());
+        let mut recv = Reader::new(recv, connection, Limits::DEFAULT.read_ahead());
         let resumed = self.change(Table::begin_stream);
         let writing = async {
             // However this half ends, the other one ends, too, and tells why.

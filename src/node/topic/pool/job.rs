@@ -100,7 +100,8 @@ pub(in crate::node::topic) type Tick = u64;
 
 /// Whether a worker that has failed at a job may get it again.
 pub(in crate::node::topic) enum Retry {
-    From(Tick),
+    /// From this time on. A finished job with an index from `finished_below` on has come after its first failure.
+    From { tick: Tick, finished_below: u64 },
     /// The worker would refuse the job again, for this reason.
     Never(Undeliverable),
 }

@@ -48,6 +48,10 @@ pub(in crate::node::topic) struct Health {
     pub(in crate::node::topic) is_failing: bool,
     /// It has refused a job just now. If it is failing, it gets not even that one.
     pub(in crate::node::topic) has_just_refused: bool,
+    /// It has had work for five seconds, and has neither finished nor begun a job.
+    pub(in crate::node::topic) is_quiet: bool,
+    /// The index after that of the latest job that it has finished without a failure.
+    pub(in crate::node::topic) finished_below: u64,
     pub(in crate::node::topic) occupation: Occupation,
     /// Grows with each job of any publisher that it is known to have begun.
     pub(in crate::node::topic) begun_total: u64,

@@ -240,8 +240,11 @@ impl Subscribing<'_> {
         write_frame(&mut send, &(request, terms)).await.map_err(|_| BROKEN)?;
 
         self.is_asking = self.from.peer.abilities.has_accounts();
-        let mut stream =
-            Stream { send, recv: self.to.topic.core.reader(recv), connection: connection.clone() };
+        let mut stream = Stream {
+            send,
+            recv: self.to.topic.core.reader(recv, connection),
+            connection: connection.clone(),
+        };
         let (joined_at, terms) = self.read_answer(&mut stream).await?;
         match &mut self.link {
             Some(link) if link.joined_at == joined_at => link.resume(),

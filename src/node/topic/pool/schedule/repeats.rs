@@ -1,8 +1,9 @@
 //! Which worker gets a repeated job without a key.
 //!
 //! A worker that has not tried the job is the best choice, but it may hang. A worker that has tried it may be broken,
-//! and then always looks free. So beside an untried worker, the job returns there only after a delay, and not for its
-//! last try.
+//! and then always looks free. So beside an untried worker, the job returns there only after a delay, and its last try
+//! waits for the untried worker. But jobs that fail everywhere must not fill the pool. So a worker that has shown by
+//! another job that it works gets the last try, too, while each untried worker is quiet.
 
 use super::Schedule;
 use crate::node::topic::pool::job::{Job, Retry};
@@ -18,10 +19,13 @@ impl Schedule {
     pub(super) fn may_try(&self, worker: &Worker, job: &Job) -> bool {
         match job.retry_at(worker.id) {
             None => true,
-            Some(&Retry::From(tick)) => {
-                let is_last_resort = job.tag.is_last_try || worker.health.hangs;
-                tick <= worker.health.retries_due && !is_last_resort
-                    || self.untried(job).next().is_none()
+            Some(&Retry::From { tick, finished_below }) => {
+                let is_due = tick <= worker.health.retries_due && !worker.health.hangs;
+                let has_worked_since = worker.health.finished_below > finished_below;
+                is_due && !job.tag.is_last_try
+                    || self
+                        .untried(job)
+                        .all(|other| is_due && has_worked_since && other.health.is_quiet)
             }
             // No worker is left for the job. The link does not send it, and reports it with this worker's reason.
             Some(Retry::Never(_)) => {

@@ -70,14 +70,13 @@ impl HeldJobs {
         debug_assert_eq!(self.jobs.len(), self.places.len());
     }
 
-    /// Drops the jobs with an index below `end`, and adds their tags to `finished`. Returns whether there were any.
-    pub(super) fn finish_below(&mut self, end: u64, finished: &mut Vec<Tag>) -> bool {
+    /// Drops the jobs with an index below `end`, and adds their tags to `finished`. Returns the last one's index.
+    pub(super) fn finish_below(&mut self, end: u64, finished: &mut Vec<Tag>) -> Option<u64> {
         // The tags are read in place, which spares a copy of each whole job.
         let count = self.count_below(end);
         finished.extend(self.jobs.range(..count).map(|job| job.tag));
-        self.places.drain(..count);
         self.jobs.drain(..count).for_each(|job| discard(job.message));
-        count > 0
+        self.places.drain(..count).next_back().map(|place| place.index)
     }
 
     /// Takes the first job and its index, if it `is_due`.

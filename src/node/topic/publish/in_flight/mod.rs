@@ -232,11 +232,16 @@ impl InFlight {
         self.topic.give_up(vec![job], &self.node, reason, &AskError::Undeliverable(reason.clone()));
     }
 
-    /// The worker has failed at a job. That is repeated, if it has repeats left.
-    fn repeat(&mut self, mut job: Job, reason: &Undeliverable) {
+    /// The worker has failed at the job with this index. That is repeated, if it has repeats left.
+    fn repeat(&mut self, index: u64, mut job: Job, reason: &Undeliverable) {
+        // The first failure counts: after the later ones, a pool that is full of bad jobs has no other job to give.
+        let finished_below = match job.retry_at(self.worker.id) {
+            Some(&Retry::From { finished_below, .. }) => finished_below,
+            _ => self.health.finished_below.max(index + 1),
+        };
         let may_pass = matches!(reason, Undeliverable::TimedOut | Undeliverable::GivenBack);
         let retry = match may_pass {
-            true => Retry::From(self.watch.delay_retry(job.repeats)),
+            true => Retry::From { tick: self.watch.delay_retry(job.repeats), finished_below },
             false => Retry::Never(reason.clone()),
         };
         job.note_failure(self.worker.id, retry);
@@ -273,19 +278,22 @@ impl InFlight {
         match *request {
             Request::Acknowledged(jobs) => {
                 self.overdue.retain(|index| *index >= jobs);
-                if self.held.finish_below(jobs, &mut self.finished) {
-                    self.refusals = 0;
+                if let Some(index) = self.held.finish_below(jobs, &mut self.finished) {
+                    self.note_success(index);
                 }
             }
             Request::Finished(index) => {
-                self.release(index).into_iter().for_each(|it| self.finish(it));
+                if let Some(job) = self.release(index) {
+                    self.note_success(index);
+                    self.finish(job);
+                }
             }
             Request::Rejected(index, ref cause) => match self.release(index) {
                 Some(job) if is_recall(cause) => self.return_unbegun(job),
                 Some(job) => {
                     self.refusals = self.refusals.saturating_add(1);
                     self.health.has_just_refused = true;
-                    self.repeat(job, &Undeliverable::from_wire(cause));
+                    self.repeat(index, job, &Undeliverable::from_wire(cause));
                 }
                 None => {}
             },
@@ -318,6 +326,11 @@ impl InFlight {
             // The ask may be abandoned.
             drop(asker.send(Ok(Responded { server: self.node.clone(), response })));
         }
+    }
+
+    fn note_success(&mut self, index: u64) {
+        self.refusals = 0;
+        self.health.finished_below = self.health.finished_below.max(index + 1);
     }
 
     fn finish(&mut self, job: Job) {

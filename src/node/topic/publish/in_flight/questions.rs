@@ -17,6 +17,7 @@ impl InFlight {
         self.held.len() > 0
             || self.health.has_just_refused
             || self.may_hang()
+            || self.health.is_paused && !self.watch.is_quiet()
             || self.watch.has_delayed_retry()
     }
 
@@ -79,7 +80,7 @@ impl InFlight {
         self.health.has_just_refused = false;
         while let Some((index, job)) = self.held.pop_if(|since| self.watch.is_overdue(since)) {
             self.overdue.push(index);
-            self.repeat(job, &Undeliverable::TimedOut);
+            self.repeat(index, job, &Undeliverable::TimedOut);
         }
         if self.watch.is_silent() {
             self.held.note_waiting(self.held.given());

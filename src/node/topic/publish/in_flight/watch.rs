@@ -18,6 +18,8 @@ const PROBES_PER_LIMIT: Tick = 8;
 const STUCK_FACTOR: Tick = 4;
 /// A worker gets a job again a whole tick after it has failed at it. Each repeat doubles that, up to so many times.
 const RETRY_DOUBLINGS_MAX: u32 = 5;
+/// After so long without progress, the last tries of other workers no longer wait for a worker: five seconds.
+const QUIET: Tick = 50;
 
 /// What is known of the beginning of a job.
 #[derive(Clone, Copy)]
@@ -52,6 +54,8 @@ pub(super) struct Watch {
     begun_total: u64,
     /// For how long the worker has begun no job, although the publisher waits for that.
     stalled: Tick,
+    /// For how long the worker has had work, and has neither finished nor begun a job.
+    quiet: Tick,
     /// After how many time limits of such a stall the worker is stuck. Without its growth, a job could go back and
     /// forth for ever between workers that always take longer than the limit to ask for their next job.
     limits_until_stuck: Tick,
@@ -75,6 +79,7 @@ impl Watch {
             last_total: None,
             begun_total: 0,
             stalled: 0,
+            quiet: 0,
             limits_until_stuck: 1,
             finished: 0,
             finished_lately: 0,
@@ -99,6 +104,7 @@ impl Watch {
         self.finished_lately = if holds_jobs { self.finished } else { 0 };
         self.finished = 0;
         self.stalled = if is_awaited { self.stalled + 1 } else { 0 };
+        self.quiet = if is_awaited || holds_jobs { self.quiet + 1 } else { 0 };
 
         self.is_in_transit = has_moved && self.query.is_some();
         if let Some(query) = self.query.as_mut().filter(|_| has_moved) {
@@ -147,6 +153,7 @@ impl Watch {
             self.limits_until_stuck = self.limits_until_stuck.saturating_mul(STUCK_FACTOR);
         }
         self.stalled = 0;
+        self.quiet = 0;
     }
 
     /// The worker has finished so many jobs of this publisher.
@@ -156,6 +163,7 @@ impl Watch {
         }
         self.query = self.query.map(|query| Query { since: self.now, ..query });
         self.stalled = 0;
+        self.quiet = 0;
         self.finished = self.finished.saturating_add(jobs);
         self.limits_until_stuck = 1;
     }
@@ -176,9 +184,14 @@ impl Watch {
         self.now < self.last_retry
     }
 
+    pub(super) fn is_quiet(&self) -> bool {
+        self.quiet >= QUIET
+    }
+
     /// Writes what the pool has to know of the worker.
     pub(super) fn report(&self, health: &mut Health) {
         health.occupation = self.occupation;
+        health.is_quiet = self.is_quiet();
         health.retries_due = self.now.min(self.last_retry);
         health.begun_total = self.begun_total;
         health.finished_lately = self.finished_lately;
