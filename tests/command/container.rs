@@ -76,7 +76,7 @@ fn a_command_with_a_handler_ends_in_order_and_a_second_signal_ends_it_at_once() 
         return;
     }
     let home = tempfile::tempdir().unwrap();
-    let (mut route, first) = start(home.path(), "route");
+    let (mut route, first) = start(home.path(), "route -");
     route.write(b"line\n");
     route.child().stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
     kill_process(first, Signal::TERM).unwrap();

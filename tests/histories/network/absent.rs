@@ -44,7 +44,7 @@ fn join(addresses: u16, late_by: Duration) -> (usize, Duration) {
             step().await;
         }
         let _late = builder(2, 100 + addresses).start(&Engine::new()).unwrap();
-        while early.members().len() < 2 && start.elapsed() < Duration::from_secs(60) {
+        while early.members().is_empty() && start.elapsed() < Duration::from_secs(60) {
             step().await;
         }
 

@@ -40,6 +40,8 @@ struct Pair {
     near: Node,
     far: Node,
     losses: Losses,
+    /// Whether all packets of both nodes are lost.
+    is_cut: Arc<Mutex<bool>>,
     events: Receiver<Event>,
 }
 
@@ -61,8 +63,9 @@ impl Pair {
         let far = start(FAR, "far", &[address(NEAR as u16).to_string()]);
 
         let losses = Losses::default();
-        tokio::spawn(carry(network, losses.clone()));
-        Self { events: far.events(), near, far, losses }
+        let is_cut = Arc::<Mutex<bool>>::default();
+        tokio::spawn(carry(network, losses.clone(), is_cut.clone()));
+        Self { events: far.events(), near, far, losses, is_cut }
     }
 
     /// Calls `send` with the number of each message. The losses begin with the first one.
@@ -103,13 +106,14 @@ impl Pair {
 }
 
 /// Delivers each datagram after its delay, unless it is lost.
-async fn carry(mut network: Network, losses: Losses) {
+async fn carry(mut network: Network, losses: Losses, is_cut: Arc<Mutex<bool>>) {
     let mut under_way: VecDeque<Vec<Datagram>> = vec![Vec::new(); ONE_WAY_MS].into();
     loop {
         sleep(Duration::from_millis(1)).await;
         network.collect();
         let mut sent = std::mem::replace(&mut network.datagrams, under_way.pop_front().unwrap());
         sent.retain(|it| it.sender != NEAR || losses.lock().pop_front() != Some(true));
+        sent.retain(|_| !*is_cut.lock());
         under_way.push_back(sent);
         network.deliver(&[]);
     }
@@ -247,11 +251,14 @@ fn a_subscription_goes_on_after_an_outage_that_follows_a_lost_packet() {
         scans.try_recv().ok();
         topic.flush().await;
 
-        let losses = [&[false; 10][..], &[true], &[false; 2000], &[true; 100_000]].concat();
-        pair.losses.lock().extend(losses);
+        pair.losses.lock().extend([&[false; 10][..], &[true], &[false; 2000]].concat());
         publisher.send_async(scan.clone()).await.unwrap();
+        while !pair.losses.lock().is_empty() {
+            sleep(Duration::from_millis(1)).await;
+        }
+        *pair.is_cut.lock() = true;
         assert!(timeout(Duration::from_secs(16), scans.recv_async()).await.is_err());
-        pair.losses.lock().clear();
+        *pair.is_cut.lock() = false;
         assert!(
             timeout(Duration::from_secs(60), scans.recv_async()).await.unwrap().unwrap().1 == scan
         );
