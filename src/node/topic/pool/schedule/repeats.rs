@@ -22,10 +22,10 @@ impl Schedule {
             Some(&Retry::From { tick, finished_below }) => {
                 let is_due = tick <= worker.health.retries_due && !worker.health.hangs;
                 let has_worked_since = worker.health.finished_below > finished_below;
-                is_due && !job.tag.is_last_try
-                    || self
-                        .untried(job)
-                        .all(|other| is_due && has_worked_since && other.health.is_quiet)
+                let may_pass = |untried: &Worker| {
+                    is_due && (!job.tag.is_last_try || has_worked_since && untried.health.is_quiet)
+                };
+                self.untried(job).all(may_pass)
             }
             // No worker is left for the job. The link does not send it, and reports it with this worker's reason.
             Some(Retry::Never(_)) => {
