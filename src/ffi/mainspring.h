@@ -616,6 +616,23 @@ enum mainspring_status mainspring_node_address(const struct mainspring_node *nod
                                                size_t *len);
 
 /**
+ * Replaces the secrets of a node. The text has one secret, or the old and the new one with white space between them.
+ * After a failure, the node keeps what it had. Never blocks. Any threads.
+ *
+ * A connection goes on if the two nodes still have a secret in common. Any other one is closed within ten seconds.
+ */
+enum mainspring_status mainspring_node_set_secrets(const struct mainspring_node *node, mainspring_text secrets);
+
+/**
+ * Reads the node's cert_file, key_file and ca_file again. Returns MAINSPRING_INVALID_ARGUMENT if it has none, or
+ * cannot use them; the node then keeps what it had. Blocks for the files. Any threads.
+ *
+ * A connection goes on if the other node has a certificate that is valid now. Any other one is closed within ten
+ * seconds.
+ */
+enum mainspring_status mainspring_node_reload_certificates(const struct mainspring_node *node);
+
+/**
  * Makes a receiver whose messages tell of members, connections and refusals, in their `note`. The caller owns it.
  * Never blocks. Any threads.
  */
@@ -670,8 +687,12 @@ enum mainspring_status mainspring_topic_subscribe(const struct mainspring_topic 
 /**
  * Makes a subscriber with settings, such as a worker of a pool. The caller owns it. Never blocks. Any threads.
  *
- * The settings have the form "key=value". The keys are pool, id, prefetch (only with a pool), and retained (true or
- * false; only without a pool).
+ * The settings have the form "key=value". The keys are pool, id, prefetch (only with a pool), retained (true or
+ * false; only without a pool), and stage (true or false).
+ *
+ * By default, a message counts as handled when the receiver is asked for the next one, or when the handler of a batch
+ * has returned for it. With stage=true, it counts as handled only at `mainspring_receiver_handled`. Such a worker gets
+ * no more than its prefetch from each publisher's node until then, so declare a batch before a wait without a limit.
  */
 enum mainspring_status mainspring_topic_subscribe_with(const struct mainspring_topic *topic,
                                                        mainspring_texts settings,
@@ -727,7 +748,7 @@ enum mainspring_status mainspring_pending_free(struct mainspring_pending *pendin
  * Receives the next message, which the receiver owns. Blocks until there is one. One thread.
  *
  * The call passes over gaps. A message of another node counts as handled when the receiver is asked for the next one,
- * or at `mainspring_receiver_handled`.
+ * or at `mainspring_receiver_handled`. With the setting stage=true, only the latter counts.
  */
 enum mainspring_status mainspring_receiver_recv(const struct mainspring_receiver *receiver,
                                                 int64_t timeout_ms,
@@ -748,6 +769,9 @@ enum mainspring_status mainspring_receiver_recv_event(const struct mainspring_re
  * `count` gets how many there were, and may be NULL. Blocks until there is the first one. One thread.
  *
  * `handler` runs on the calling thread. It may send, and must not throw, jump out, or free this receiver.
+ *
+ * A message counts as handled when `handler` has returned for it, so a crash after that loses it. To write a batch
+ * after this call, subscribe with stage=true, and call `mainspring_receiver_handled` when the batch is written.
  */
 enum mainspring_status mainspring_receiver_recv_batch(const struct mainspring_receiver *receiver,
                                                       size_t max,
@@ -767,6 +791,9 @@ enum mainspring_status mainspring_receiver_missed(const struct mainspring_receiv
 /**
  * Declares that all messages so far are handled, and receives none. That finishes the job of a worker. The receiver
  * keeps its last message, which stays valid. Never blocks. One thread.
+ *
+ * With the setting stage=true, no other call makes a message count as handled. This one covers the messages of all
+ * earlier calls, except for jobs that were given back.
  */
 enum mainspring_status mainspring_receiver_handled(const struct mainspring_receiver *receiver);
 
@@ -782,7 +809,8 @@ enum mainspring_status mainspring_receiver_repeats(const struct mainspring_recei
  * the receiver. Never blocks. One thread.
  *
  * A job is repeated twice by default, and is undelivered after that. The handler of a batch cannot use its
- * receiver, so a worker that gives jobs back receives them one by one.
+ * receiver. So a worker that gives jobs back receives them one by one, or has the setting stage=true and gives them
+ * back after the batch.
  */
 enum mainspring_status mainspring_receiver_give_back(const struct mainspring_receiver *receiver, uint64_t seq);
 
@@ -797,6 +825,9 @@ enum mainspring_status mainspring_receiver_attached(const struct mainspring_rece
 /**
  * Begins to end a subscriber or a worker in order. Receive until MAINSPRING_CLOSED, and only then wait for the result,
  * which is MAINSPRING_LOST if a message is unhandled. The caller owns the result. Never blocks. One thread.
+ *
+ * With the setting stage=true, MAINSPRING_CLOSED comes only when all messages are handled. So call
+ * `mainspring_receiver_handled` before each wait without a limit.
  */
 enum mainspring_status mainspring_receiver_drain(const struct mainspring_receiver *receiver,
                                                  struct mainspring_pending **out);

@@ -15,7 +15,10 @@ use super::receiver::mainspring_receiver;
 use super::sender::mainspring_sender;
 use super::status::mainspring_status::*;
 use super::status::{Failure, Outcome, call, free, mainspring_status};
-use crate::node::{Builder, Node, Slow, StartError, Topic, TopicError, TopicOptions, Unreached};
+use super::waiter::Inlet;
+use crate::node::{
+    Builder, Node, Secrets, Slow, StartError, Topic, TopicError, TopicOptions, Unreached,
+};
 
 /// A member of a cluster. It has a thread of its own. Any threads.
 pub(super) struct mainspring_node(pub(super) Node);
@@ -151,6 +154,33 @@ extern "C" fn mainspring_node_address(
     call(|| Buffer { start: buffer, capacity, len }.write(&required(node)?.0.address().to_string()))
 }
 
+/// Replaces the secrets of a node. The text has one secret, or the old and the new one with white space between them.
+/// After a failure, the node keeps what it had. Never blocks. Any threads.
+///
+/// A connection goes on if the two nodes still have a secret in common. Any other one is closed within ten seconds.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_node_set_secrets(
+    node: Option<&mainspring_node>,
+    secrets: mainspring_text,
+) -> mainspring_status {
+    call(|| {
+        required(node)?.0.set_secrets(secrets.get()?.parse::<Secrets>().map_err(invalid)?);
+        Ok(())
+    })
+}
+
+/// Reads the node's cert_file, key_file and ca_file again. Returns MAINSPRING_INVALID_ARGUMENT if it has none, or
+/// cannot use them; the node then keeps what it had. Blocks for the files. Any threads.
+///
+/// A connection goes on if the other node has a certificate that is valid now. Any other one is closed within ten
+/// seconds.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_node_reload_certificates(
+    node: Option<&mainspring_node>,
+) -> mainspring_status {
+    call(|| required(node)?.0.reload_certificates().map_err(invalid))
+}
+
 /// Makes a receiver whose messages tell of members, connections and refusals, in their `note`. The caller owns it.
 /// Never blocks. Any threads.
 #[unsafe(no_mangle)]
@@ -227,14 +257,18 @@ extern "C" fn mainspring_topic_subscribe(
 ) -> mainspring_status {
     create(out, || {
         let topic = &required(topic)?.0;
-        Ok(mainspring_receiver::new(topic.subscribe()?, Some(topic.clone())))
+        Ok(mainspring_receiver::new(Inlet::new(topic.subscribe()?), Some(topic.clone())))
     })
 }
 
 /// Makes a subscriber with settings, such as a worker of a pool. The caller owns it. Never blocks. Any threads.
 ///
-/// The settings have the form "key=value". The keys are pool, id, prefetch (only with a pool), and retained (true or
-/// false; only without a pool).
+/// The settings have the form "key=value". The keys are pool, id, prefetch (only with a pool), retained (true or
+/// false; only without a pool), and stage (true or false).
+///
+/// By default, a message counts as handled when the receiver is asked for the next one, or when the handler of a batch
+/// has returned for it. With stage=true, it counts as handled only at `mainspring_receiver_handled`. Such a worker gets
+/// no more than its prefetch from each publisher's node until then, so declare a batch before a wait without a limit.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_topic_subscribe_with(
     topic: Option<&mainspring_topic>,
@@ -243,6 +277,7 @@ extern "C" fn mainspring_topic_subscribe_with(
 ) -> mainspring_status {
     create(out, || {
         let topic = &required(topic)?.0;
+        let mut is_stage = false;
         let options = settings.apply(topic.subscribe_options(), |options, setting| {
             Ok(Some(match setting.key {
                 "pool" => options.pool(setting.value),
@@ -250,10 +285,16 @@ extern "C" fn mainspring_topic_subscribe_with(
                 "prefetch" => options.prefetch(setting.parse()?),
                 "retained" if setting.parse()? => options.retained(),
                 "retained" => options,
+                "stage" => {
+                    is_stage = setting.parse()?;
+                    options
+                }
                 _ => return Ok(None),
             }))
         })?;
-        Ok(mainspring_receiver::new(options.open_deliveries()?, Some(topic.clone())))
+        let receiver = options.open_deliveries()?;
+        let inlet = if is_stage { Inlet::stage(receiver) } else { Inlet::new(receiver) };
+        Ok(mainspring_receiver::new(inlet, Some(topic.clone())))
     })
 }
 

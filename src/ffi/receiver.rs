@@ -146,13 +146,13 @@ struct Typed<T: Shown> {
 
 impl<T: Shown> From<Receiver<T>> for mainspring_receiver {
     fn from(receiver: Receiver<T>) -> Self {
-        Self::new(receiver, None)
+        Self::new(Inlet::new(receiver), None)
     }
 }
 
 impl mainspring_receiver {
-    pub(super) fn new<T: Shown>(receiver: Receiver<T>, topic: Option<Topic<Bytes>>) -> Self {
-        let typed = Typed { inlet: Inlet::new(receiver), topic, message: None, note: None };
+    pub(super) fn new<T: Shown>(inlet: Inlet<T>, topic: Option<Topic<Bytes>>) -> Self {
+        let typed = Typed { inlet, topic, message: None, note: None };
         Self(CachePadded::new(RefCell::new(Box::new(typed))))
     }
 }
@@ -249,7 +249,7 @@ impl<T: Shown> Source for Typed<T> {
 /// Receives the next message, which the receiver owns. Blocks until there is one. One thread.
 ///
 /// The call passes over gaps. A message of another node counts as handled when the receiver is asked for the next one,
-/// or at `mainspring_receiver_handled`.
+/// or at `mainspring_receiver_handled`. With the setting stage=true, only the latter counts.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_receiver_recv(
     receiver: Option<&mainspring_receiver>,
@@ -284,6 +284,9 @@ extern "C" fn mainspring_receiver_recv_event(
 /// `count` gets how many there were, and may be NULL. Blocks until there is the first one. One thread.
 ///
 /// `handler` runs on the calling thread. It may send, and must not throw, jump out, or free this receiver.
+///
+/// A message counts as handled when `handler` has returned for it, so a crash after that loses it. To write a batch
+/// after this call, subscribe with stage=true, and call `mainspring_receiver_handled` when the batch is written.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_receiver_recv_batch(
     receiver: Option<&mainspring_receiver>,
@@ -321,6 +324,9 @@ extern "C" fn mainspring_receiver_missed(
 
 /// Declares that all messages so far are handled, and receives none. That finishes the job of a worker. The receiver
 /// keeps its last message, which stays valid. Never blocks. One thread.
+///
+/// With the setting stage=true, no other call makes a message count as handled. This one covers the messages of all
+/// earlier calls, except for jobs that were given back.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_receiver_handled(
     receiver: Option<&mainspring_receiver>,
@@ -347,7 +353,8 @@ extern "C" fn mainspring_receiver_repeats(
 /// the receiver. Never blocks. One thread.
 ///
 /// A job is repeated twice by default, and is undelivered after that. The handler of a batch cannot use its
-/// receiver, so a worker that gives jobs back receives them one by one.
+/// receiver. So a worker that gives jobs back receives them one by one, or has the setting stage=true and gives them
+/// back after the batch.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_receiver_give_back(
     receiver: Option<&mainspring_receiver>,
@@ -372,6 +379,9 @@ extern "C" fn mainspring_receiver_attached(
 
 /// Begins to end a subscriber or a worker in order. Receive until MAINSPRING_CLOSED, and only then wait for the result,
 /// which is MAINSPRING_LOST if a message is unhandled. The caller owns the result. Never blocks. One thread.
+///
+/// With the setting stage=true, MAINSPRING_CLOSED comes only when all messages are handled. So call
+/// `mainspring_receiver_handled` before each wait without a limit.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_receiver_drain(
     receiver: Option<&mainspring_receiver>,

@@ -1,4 +1,4 @@
-/* The library inside a program: event loops, threads, signals, and messages that are written in place. */
+/* The library inside a program: event loops, threads, signals, reloads, and messages that are written in place. */
 
 #include "check.h"
 
@@ -164,6 +164,71 @@ static void a_listener_takes_its_limit_and_its_view_of_clients(void) {
     OK(mainspring_exchange_free(root));
 }
 
+#define OLD "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+#define NEW "fedcba9876543210fedcba9876543210fedcba9876543210fedcba9876543210"
+#define LISTEN "listen=127.0.0.1:0"
+#define FILES(folder) "cert_file=" folder "/node.pem", "key_file=" folder "/node.key", "ca_file=" folder "/ca.pem"
+
+/* Starts a node, and waits until `node` has an event with these words. */
+static void expect_at_start(mainspring_engine *engine, mainspring_node *node, mainspring_texts settings,
+                            const char *words) {
+    mainspring_receiver *events;
+    mainspring_node *other;
+    mainspring_event event;
+    OK(mainspring_node_events(node, &events));
+    OK(mainspring_node_start(engine, settings, &other));
+    do OK(mainspring_receiver_recv(events, LONG, NULL, &event));
+    while (!strstr(event.note, words));
+    OK(mainspring_node_free(other));
+    OK(mainspring_receiver_free(events));
+}
+
+static void a_running_node_takes_new_secrets(void) {
+    mainspring_engine *engine;
+    mainspring_node *node;
+    char join[64] = "join=";
+    OK(mainspring_engine_new(&engine));
+    OK(mainspring_node_start(engine, LIST(LISTEN, "secret=" OLD), &node));
+    OK(mainspring_node_address(node, join + 5, sizeof join - 5, NULL));
+    IS(INVALID_ARGUMENT, mainspring_node_reload_certificates(node));
+    ASSERT(says("without certificate files"));
+
+    OK(mainspring_node_set_secrets(node, OLD "\n" NEW "\n"));
+    IS(NULL_POINTER, mainspring_node_set_secrets(node, NULL));
+    IS(INVALID_ARGUMENT, mainspring_node_set_secrets(node, "hush"));
+    ASSERT(says("64 hexadecimal digits") && !says("hush"));
+    expect_at_start(engine, node, LIST(LISTEN, join, "name=old", "secret=" OLD), "connected to old");
+    expect_at_start(engine, node, LIST(LISTEN, join, "name=new", "secret=" NEW), "connected to new");
+
+    OK(mainspring_node_set_secrets(node, NEW));
+    expect_at_start(engine, node, LIST(LISTEN, join, "secret=" OLD), "refused");
+    OK(mainspring_node_free(node));
+    OK(mainspring_engine_free(engine));
+}
+
+/* The folders `first` and `second` have the files of two authorities. */
+static void a_running_node_reads_its_certificates_again(void) {
+    mainspring_engine *engine;
+    mainspring_node *node;
+    char join[64] = "join=";
+    OK(mainspring_engine_new(&engine));
+    ASSERT(symlink("first", "keys") == 0);
+    OK(mainspring_node_start(engine, LIST(LISTEN, FILES("keys")), &node));
+    OK(mainspring_node_address(node, join + 5, sizeof join - 5, NULL));
+
+    ASSERT(unlink("keys") == 0);
+    IS(INVALID_ARGUMENT, mainspring_node_reload_certificates(node));
+    ASSERT(says("keys/"));
+    expect_at_start(engine, node, LIST(LISTEN, join, "name=first", FILES("first")), "connected to first");
+
+    ASSERT(symlink("second", "keys") == 0);
+    OK(mainspring_node_reload_certificates(node));
+    expect_at_start(engine, node, LIST(LISTEN, join, "name=second", FILES("second")), "connected to second");
+    ASSERT(unlink("keys") == 0);
+    OK(mainspring_node_free(node));
+    OK(mainspring_engine_free(engine));
+}
+
 int main(void) {
     ASSERT(strcmp(mainspring_version(), MAINSPRING_VERSION) == 0);
     write_in_place();
@@ -171,5 +236,7 @@ int main(void) {
     a_cancelled_thread_frees_its_waiter();
     threads_take_no_signals();
     a_listener_takes_its_limit_and_its_view_of_clients();
+    a_running_node_takes_new_secrets();
+    a_running_node_reads_its_certificates_again();
     return 0;
 }

@@ -73,6 +73,8 @@ static mainspring_server *serve(const char *service, const char *prefetch) {
     FAILS(UNREACHED, NO_SERVER, ask("early", LONG));
 
     IS(INVALID_ARGUMENT, mainspring_service_serve(serving, LIST("prefetch=0"), &server));
+    IS(INVALID_ARGUMENT, mainspring_service_serve(serving, LIST("stage=true"), &server));
+    ASSERT(says("there is no setting stage"));
     OK(mainspring_service_serve(serving, LIST("id=one", prefetch), &server));
     OK(mainspring_service_free(serving));
     AWAIT(mainspring_server_attached(server, LONG, &pending));
@@ -233,6 +235,104 @@ static void a_pool_repeats_the_jobs_that_are_not_finished(void) {
     OK(mainspring_receiver_free(second));
 }
 
+typedef struct {
+    size_t len;
+    uint64_t seqs[3];
+} batch;
+
+static void collect(void *context, const mainspring_event *job) {
+    batch *jobs = context;
+    jobs->seqs[jobs->len++] = job->seq;
+}
+
+/* Publishes three messages, and receives them in batches. */
+static batch pass_batch(mainspring_receiver *receiver) {
+    batch jobs = {0, {0}};
+    publish("a");
+    publish("b");
+    publish("c");
+    while (jobs.len < 3) OK(mainspring_receiver_recv_batch(receiver, 3 - jobs.len, collect, &jobs, LONG, NULL, NULL));
+    return jobs;
+}
+
+static void a_batch_is_handled_by_its_handler_without_a_stage(void) {
+    mainspring_receiver *worker = subscribe(LIST("pool=writers", "stage=false"));
+    pass_batch(worker);
+    AWAIT(mainspring_topic_flush(out, &pending));
+    OK(mainspring_receiver_free(worker));
+}
+
+static void a_pool_repeats_the_batch_that_a_stage_has_not_declared(void) {
+    mainspring_receiver *first = subscribe(LIST("pool=writers", "stage=true"));
+    batch jobs = pass_batch(first);
+    OK(mainspring_receiver_give_back(first, jobs.seqs[1]));
+    OK(mainspring_receiver_handled(first));
+    expect_job(first, "b", 1);
+    OK(mainspring_receiver_handled(first));
+    AWAIT(mainspring_topic_flush(out, &pending));
+
+    pass_batch(first);
+    mainspring_receiver *second = subscribe(LIST("pool=writers"));
+    OK(mainspring_receiver_free(first));
+    expect_job(second, "a", 1);
+    expect_job(second, "b", 1);
+    expect_job(second, "c", 1);
+    OK(mainspring_receiver_free(second));
+}
+
+static void no_call_that_receives_finishes_the_messages_of_a_stage(void) {
+    mainspring_receiver *stage, *undelivered;
+    mainspring_event event;
+    IS(INVALID_ARGUMENT, mainspring_topic_subscribe_with(in, LIST("stage=yes"), &stage));
+    ASSERT(says("stage: ") && says("true") && !stage);
+    stage = subscribe(LIST("stage=true"));
+    OK(mainspring_topic_undelivered(out, &undelivered));
+    OK(mainspring_receiver_handled(stage));
+
+    pass_batch(stage);
+    publish("event");
+    publish("plain");
+    do OK(mainspring_receiver_recv_event(stage, LONG, NULL, &event));
+    while (event.kind != MAINSPRING_MESSAGE);
+    OK(mainspring_receiver_recv(stage, MAINSPRING_FOREVER, NULL, &event));
+    IS(TIMEOUT, mainspring_receiver_recv(stage, 0, waiter, &event));
+    OK(mainspring_topic_flush(out, &pending));
+    IS(TIMEOUT, mainspring_pending_wait(pending, 20, NULL));
+
+    /* The declaration keeps the wake-up of an event loop, and does not cover a message that has only arrived. */
+    AWAIT(mainspring_receiver_handled(stage));
+    publish("unread");
+    ASSERT(is_woken(waiter, LONG));
+    OK(mainspring_receiver_handled(stage));
+    expect_message(stage, "unread");
+    pass_batch(stage);
+    OK(mainspring_receiver_free(stage));
+    for (const char **text = LIST("unread", "a", "b", "c"); *text; text++) expect_message(undelivered, *text);
+    OK(mainspring_receiver_free(undelivered));
+}
+
+static void a_stage_drains_when_it_has_declared_its_messages(void) {
+    for (int round = 0; round < 4; round++) {
+        int is_worker = round % 2, declares = round / 2;
+        mainspring_receiver *stage = subscribe(LIST("stage=true", is_worker ? "pool=writers" : NULL));
+        mainspring_event event;
+        mainspring_status status;
+        pass_batch(stage);
+        OK(mainspring_receiver_drain(stage, &pending));
+        IS(TIMEOUT, mainspring_receiver_recv(stage, 20, NULL, &event));
+        IS(TIMEOUT, mainspring_receiver_recv(stage, 0, waiter, &event));
+        if (declares) {
+            OK(mainspring_receiver_handled(stage));
+            do ASSERT(is_woken(waiter, LONG));
+            while ((status = mainspring_receiver_recv(stage, 0, waiter, &event)) == MAINSPRING_TIMEOUT);
+            IS(CLOSED, status);
+        }
+        OK(mainspring_receiver_free(stage));
+        ASSERT(finish(pending) == (declares ? MAINSPRING_OK : MAINSPRING_LOST));
+        AWAIT(mainspring_topic_flush(out, &pending));
+    }
+}
+
 static void a_key_stays_with_one_worker(void) {
     /* A publisher that waits for a subscriber keeps its wake-up when it is cloned. */
     mainspring_sender *clone;
@@ -291,6 +391,10 @@ int main(void) {
     a_request_expires_while_its_asker_does_other_work();
     with_topic("handled", NULL, a_message_is_handled_without_the_next_one);
     with_topic("jobs", LIST("redeliver=3", "require_pool=workers"), a_pool_repeats_the_jobs_that_are_not_finished);
+    with_topic("batches", NULL, a_batch_is_handled_by_its_handler_without_a_stage);
+    with_topic("rows", NULL, a_pool_repeats_the_batch_that_a_stage_has_not_declared);
+    with_topic("staged", LIST("slow=skip"), no_call_that_receives_finishes_the_messages_of_a_stage);
+    with_topic("drained", LIST("redeliver=0"), a_stage_drains_when_it_has_declared_its_messages);
     with_topic("keys", LIST("linger_ms=0", "job_timeout_ms=60000"), a_key_stays_with_one_worker);
     with_topic("feed", LIST("retain=8", "slow=skip"), a_late_subscriber_gets_retained_messages);
 

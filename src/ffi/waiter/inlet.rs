@@ -15,11 +15,19 @@ pub(in crate::ffi) struct Inlet<T: Send + 'static> {
     receiver: Receiver<T>,
     /// The last call that receives has found nothing, and has left its waker.
     is_parked: bool,
+    /// Only `declare_handled` makes a message count as handled.
+    is_stage: bool,
 }
 
 impl<T: Send + 'static> Inlet<T> {
     pub(in crate::ffi) fn new(receiver: Receiver<T>) -> Self {
-        Self { receiver, is_parked: false }
+        Self { receiver, is_parked: false, is_stage: false }
+    }
+
+    /// Makes the receiver a [stage](Receiver::stage).
+    pub(in crate::ffi) fn stage(mut receiver: Receiver<T>) -> Self {
+        receiver.stage();
+        Self { is_stage: true, ..Self::new(receiver) }
     }
 
     /// Returns the receiver, and leaves a pending wake-up in place.
@@ -77,10 +85,12 @@ impl<T: Send + 'static> Inlet<T> {
 
     /// Makes all messages that were returned count as handled.
     pub(in crate::ffi) fn declare_handled(&mut self) -> Outcome {
-        // A parked receiver has asked for the next message already.
-        if !self.is_parked {
-            // This asks for more and gets nothing, since no message has the number 0. A stage would do, too, but
-            // would have to declare each later message.
+        if self.is_stage {
+            // This leaves the waker of a parked receiver in place.
+            self.receiver.handled(Seq::MAX);
+        } else if !self.is_parked {
+            // This asks for more and gets nothing, since no message has the number 0. A parked receiver has asked
+            // already.
             self.receiver.catch_up(Seq::ZERO, |_, _| {}).map_err(closed)?;
         }
         Ok(())
