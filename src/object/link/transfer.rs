@@ -214,6 +214,14 @@ impl Transfer {
         Ok(None)
     }
 
+    /// Lets all channels go on without a confirmation. That keeps their order only if all updates share one stream,
+    /// and no large one is partly written.
+    pub(in crate::object) fn assume_confirmed(&mut self) {
+        for channel in self.resting.clone() {
+            self.confirm(channel);
+        }
+    }
+
     /// The peer has all that the channel has sent.
     fn confirm(&mut self, channel: Channel) {
         let Some(flow) = self.flows.get_mut(&channel) else { return };

@@ -49,6 +49,8 @@ struct Connection {
     out: Outbound,
     /// The listener has yet to answer a probe.
     is_probing: bool,
+    /// No state waits for a confirmation.
+    is_hurried: bool,
     term_base: u64,
     next_term: u64,
 }
@@ -88,6 +90,7 @@ impl ClientLink {
             uplink,
             out,
             is_probing: false,
+            is_hurried: false,
             term_base: self.next_term,
             next_term: self.next_term,
         };
@@ -119,10 +122,13 @@ impl ClientLink {
 
     /// Returns the next message. To be called only when the socket has taken the one before.
     pub fn transmit(&mut self) -> Result<Option<Vec<u8>>, CloseReason> {
-        let Some((_, Connection { uplink, out, .. })) = &mut self.connection else {
+        let Some((_, Connection { uplink, out, is_hurried, .. })) = &mut self.connection else {
             return Ok(None);
         };
         if out.wants_batch() {
+            if *is_hurried && !out.is_within_large() {
+                uplink.transfer.assume_confirmed();
+            }
             uplink.write(&mut out.frames);
             out.write_piece(&mut uplink.transfer);
         }
@@ -140,6 +146,16 @@ impl ClientLink {
             Frame::Sync(PROBE).write(&mut out.frames);
         }
         out.take_message()
+    }
+
+    /// Lets the present connection transmit large states without waiting for the listener's confirmations.
+    ///
+    /// This is for an owner that is about to close its socket, and cannot wait for an answer.
+    pub fn hurry(&mut self) {
+        if let Some((_, connection)) = &mut self.connection {
+            connection.is_hurried = true;
+            self.waker.wake_by_ref();
+        }
     }
 
     /// The connection has ended, if there was one. All states are stale.
@@ -204,6 +220,8 @@ impl Connection {
         }
         match frame {
             Frame::Confirm(PROBE) => self.is_probing = false,
+            // It may be for an earlier state than the one that is being written.
+            Frame::Confirm(_) if self.is_hurried => {}
             Frame::Position(position) => adopt(&self.shared, position)?,
             Frame::Deny(contract, denial) => {
                 let denial = if data == OUT_OF_MEMORY { Denial::OutOfMemory } else { denial };

@@ -32,6 +32,11 @@ impl Outbound {
         self.len() < BATCH
     }
 
+    /// Whether a large state has further pieces.
+    pub(super) fn is_within_large(&self) -> bool {
+        self.large.is_some()
+    }
+
     /// Writes the next piece, of a new large state if the last one is done.
     pub(super) fn write_piece(&mut self, transfer: &mut Transfer) {
         if self.large.is_none()
