@@ -1,5 +1,6 @@
 // One WebSocket after the other, for a client of the wasm module.
 
+import { connections } from "./departure.js";
 import { type Client, close_text, is_refusal } from "./engine.js";
 
 const HANDSHAKE_MS = 10_000;
@@ -8,6 +9,8 @@ const BEATS = 4;
 /** While the socket has more, newer states replace older ones. */
 const BUFFERED_MAX = 128 * 1024;
 const DRAIN_MS = 4;
+/** Chromium takes so many bytes from an idle socket at once. */
+const BURST_MAX = 100_000;
 
 const GOING_AWAY = 1001;
 const MALFORMED = 1002;
@@ -42,6 +45,8 @@ export class Connection {
   #resume = (): void => undefined;
   /** The beats since a message has arrived. Null before the first message. */
   #silent: number | null = null;
+  /** The bytes that were sent since `hurry`. Null before that. */
+  #hurried: number | null = null;
 
   constructor(client: Client, url: string, onAdmitted: () => void) {
     this.#client = client;
@@ -53,6 +58,22 @@ export class Connection {
     this.#socket.addEventListener("open", () => this.#send(client.hello()));
     this.#socket.addEventListener("close", (event) => this.close(event.code));
     this.#socket.addEventListener("message", (event) => this.#guard(() => this.#receive(event.data, onAdmitted)));
+    connections.add(this);
+    this.#socket.addEventListener("close", () => connections.delete(this));
+  }
+
+  /** Whether the browser has yet to take data from the socket. */
+  get hasBacklog(): boolean {
+    // A socket still counts what the browser has taken in this task.
+    const burst = this.#hurried ?? 0;
+    return this.#socket.bufferedAmount > (burst <= BURST_MAX ? burst : 0);
+  }
+
+  /** Sends each state at once from now on: the page will not run long enough to wait for the socket or the listener. */
+  hurry(): void {
+    this.#hurried ??= 0;
+    this.#client.hurry();
+    this.#resume();
   }
 
   /** Does not wait for the other side, which may be dead. */
@@ -87,7 +108,7 @@ export class Connection {
 
   async #transmit(): Promise<void> {
     while (this.#finish) {
-      if (this.#socket.bufferedAmount > BUFFERED_MAX) {
+      if (this.#socket.bufferedAmount > BUFFERED_MAX && this.#hurried === null) {
         await this.#drain();
         continue;
       }
@@ -109,7 +130,9 @@ export class Connection {
   }
 
   #send(message: Uint8Array): void {
-    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.send(message as Uint8Array<ArrayBuffer>);
+    if (this.#socket.readyState !== WebSocket.OPEN) return;
+    this.#socket.send(message as Uint8Array<ArrayBuffer>);
+    if (this.#hurried !== null) this.#hurried += message.length;
   }
 
   /** The module throws the code with which the connection has to close. */

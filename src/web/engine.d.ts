@@ -12,6 +12,7 @@ export class Client {
     handle(message: Uint8Array | number[]): void;
     has_left(): boolean;
     hello(): Uint8Array;
+    hurry(): void;
     leave(): void;
     constructor(name: string, token: string | null | undefined, instance: bigint, seed: bigint);
     observe_object(name: string, tags: string[]): Contract;

@@ -2,6 +2,7 @@
 
 import { Connection, ConnectionError } from "./connection.js";
 import { count, type Descriptor, jsonText, keep, Sinks, States, TagStates } from "./contracts.js";
+import { presence } from "./departure.js";
 import init, { Client } from "./engine.js";
 
 export { ConnectionError } from "./connection.js";
@@ -30,6 +31,9 @@ let loaded: Promise<unknown> | undefined;
 /**
  * Connects to a router, or to any other listener. After that, the exchange connects again after each break.
  *
+ * When the user leaves the page, the connection closes behind the states that its `pagehide` handlers publish. The
+ * exchange connects again when the user comes back.
+ *
  * Rejects with a {@link ConnectionError} if the router refuses the client, or is not reached in time.
  */
 export async function connect(url: string, options: ConnectOptions = {}): Promise<Exchange> {
@@ -43,6 +47,7 @@ export async function connect(url: string, options: ConnectOptions = {}): Promis
     loaded = undefined;
     throw new Error(`cannot load engine_bg.wasm (the option "wasm" gives its address): ${String(cause)}`, { cause });
   }));
+  await presence();
   return Exchange.open(String(url), options);
 }
 
@@ -156,7 +161,7 @@ class Exchange extends EventTarget {
 
       await new Promise<void>((resolve) => {
         this.#endPause = resolve;
-        setTimeout(resolve, pause);
+        setTimeout(() => void presence().then(resolve), pause);
       });
     }
   }

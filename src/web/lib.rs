@@ -9,6 +9,7 @@
 //! | `held.rs` | a value that JavaScript can wait on, and close meanwhile |
 //! | `handles.rs` | contracts, streams and sinks |
 //! | `connection.ts` | one WebSocket after the other |
+//! | `departure.ts` | what happens when the user leaves the page, and comes back |
 //! | `contracts.ts`, `index.ts` | what users call |
 //! | `development.ts` | the entry for a bundler's development server |
 //! | `build`, `bindgen/` | make the npm package |
@@ -90,6 +91,11 @@ impl Client {
     /// Returns the next of the messages that make the listener answer when it has read everything.
     pub fn probe(&mut self) -> Option<Vec<u8>> {
         self.link.probe()
+    }
+
+    /// Lets the present connection transmit large states without waiting for the listener.
+    pub fn hurry(&mut self) {
+        self.link.hurry();
     }
 
     /// Resolves when there may be a next message, or the connection has ended.

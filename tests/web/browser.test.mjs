@@ -160,6 +160,94 @@ test("an exposer whose timers never fire, as in a hidden tab, sends large and ma
   assert.deepEqual(seen, [true, true, true]);
 });
 
+/** Opens a page that is the elected exposer of the object 1. It has `exchange`, and its latest `sink`. */
+async function openElected(t) {
+  // The router's limit of silence ends no connection in time.
+  const [page, router] = [await open(t), await startRouter(t, ["--client-timeout", "10m"])];
+  const observer = start(t, ["observe", "1", "--json", "-u", router.url]);
+  await page.evaluate(async (url) => {
+    window.exchange = await (await import("mainspring")).connect(url);
+    void (async () => {
+      for await (window.sink of window.exchange.expose({ name: 1 })) window.sink.publish("page");
+    })();
+  }, router.url);
+  await observer.says('"page"');
+  return { page, observer, standBy: () => start(t, ["expose", "1", "-u", router.url], "standby\n") };
+}
+
+const leave = (page, host = "127.0.0.1") => page.goto(`${siteAt(host)}/other`);
+// A page from the cache does not load again.
+const comeBack = (page) => page.goBack({ waitUntil: "commit" });
+
+// Chromium runs a page's tasks between `pagehide` and `freeze` only on the way to a page of the same site.
+for (const host of ["127.0.0.1", "foreign.test"]) {
+  test(`a page that is left for ${host} gives up its contracts, and has them again on its return`, LIMIT, async (t) => {
+    const { page, observer, standBy } = await openElected(t);
+    await page.evaluate(() => {
+      window.seen = [];
+      window.exchange.addEventListener("status", () => window.seen.push(window.exchange.isConnected));
+      addEventListener("pagehide", () => window.sink.publish("farewell"));
+    });
+    for (let round = 0; round < 2; round++) {
+      const standby = standBy();
+      await leave(page, host);
+      await observer.says('"standby"');
+      await standby.kill();
+      await comeBack(page);
+      await observer.says('"stale":null,"value":"farewell"');
+    }
+    assert.deepEqual(await page.evaluate(() => window.seen), [false, true, false, true]);
+  });
+
+  test(`a page that is left for ${host} with a backlog gives up its contracts, too`, LIMIT, async (t) => {
+    const { page, observer, standBy } = await openElected(t);
+    standBy();
+    await page.evaluate(() => addEventListener("pagehide", () => window.sink.publishBytes(new Uint8Array(15 << 20))));
+    await leave(page, host);
+    await observer.says('"standby"');
+  });
+}
+
+const DEPARTURES = {
+  "a link": leave,
+  "a link to another site": (page) => leave(page, "foreign.test"),
+  "a reload": (page) => page.reload(),
+};
+for (const [name, depart] of Object.entries(DEPARTURES)) {
+  // A state above 16 KiB normally waits until the router has confirmed the one before.
+  for (const size of [10, 90_000]) {
+    test(`the ${size} bytes that a late pagehide handler publishes arrive after ${name}`, LIMIT, async (t) => {
+      const { page, observer } = await openElected(t);
+      const farewell = "x".repeat(size);
+      await page.evaluate((text) => {
+        addEventListener("pagehide", () => window.sink.publish("first"));
+        addEventListener("pagehide", async () => window.sink.publish(await text));
+      }, farewell);
+      await depart(page);
+      assert.ok((await observer.says("exposer_lost")).includes(farewell));
+    });
+  }
+}
+
+test("a tab that is hidden and frozen keeps its contracts, also after a return", LIMIT, async (t) => {
+  const { page, observer } = await openElected(t);
+  await leave(page);
+  await observer.says("exposer_lost");
+  await comeBack(page);
+  await observer.says('"stale":null');
+
+  // Playwright keeps each page visible, so these events are not the browser's.
+  await page.evaluate(async () => {
+    window.exchange.addEventListener("status", () => (window.hasChanged = true));
+    Object.defineProperties(document, { hidden: { value: true }, visibilityState: { value: "hidden" } });
+    for (const type of ["visibilitychange", "freeze"]) document.dispatchEvent(new Event(type, { bubbles: true }));
+    await new Promise((resolve) => setTimeout(resolve));
+    window.sink.publish("hidden");
+  });
+  await observer.says('"hidden"');
+  assert.equal(await page.evaluate(() => window.hasChanged), undefined);
+});
+
 test("a loop that ends withdraws its contract", LIMIT, async (t) => {
   const [page, router] = [await open(t), await startRouter(t)];
   const value = await page.evaluate(async (url) => {

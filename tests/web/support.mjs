@@ -23,6 +23,7 @@ await once(site.listen(0, "127.0.0.1"), "listening");
 // The browser resolves no name but this one, which stands for a foreign site.
 const browser = await chromium.launch({
   executablePath: process.env.CHROMIUM,
+  ignoreDefaultArgs: ["--disable-back-forward-cache"],
   args: ["--disable-quic", "--host-resolver-rules=MAP foreign.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
 });
 after(() => Promise.all([browser.close(), site.close()]));
