@@ -101,8 +101,14 @@ impl Server {
 }
 
 impl Drop for Server {
+    /// A test that fails shows the end of the log.
     fn drop(&mut self) {
         self.kill();
+        if thread::panicking() {
+            let log = fs::read_to_string(self.folder.join("log")).unwrap_or_default();
+            let end = log.lines().skip(log.lines().count().saturating_sub(30));
+            writeln!(io::stderr(), "{}:\n{}", self.address, Vec::from_iter(end).join("\n")).ok();
+        }
     }
 }
 
