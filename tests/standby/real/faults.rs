@@ -242,6 +242,9 @@ impl Round {
             self.run_until(|it| it.machine_of(life).is_none());
         }
         self.site.heal();
+        if matches!(fault, Cut(_)) {
+            self.site.wait_for_routes();
+        }
         let outcome =
             if self.newest.unwrap().0.life == life { "the writer stays" } else { "a takeover" };
         println!("{fault:?}: {outcome}, after {:.1} s", self.pause.as_secs_f64());

@@ -14,6 +14,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::StreamExt;
 use mainspring::journal::{Error, Mirror, Stream, StreamRefusal};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -96,6 +97,30 @@ impl Site {
             assert!(began.elapsed() < LONG, "a server stays behind");
             // The servers send no event when a replica has caught up.
             std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
+    /// Waits until each server gets answers from all the others.
+    ///
+    /// The leader's report does not show the route between two replicas. That can return later than the others,
+    /// and the next partition would then leave no majority.
+    #[tokio::main(flavor = "current_thread")]
+    async fn wait_for_routes(&self) {
+        let (began, count) = (Instant::now(), self.cluster.servers.len());
+        for server in &self.cluster.servers {
+            let client = async_nats::connect(&server.address).await.unwrap();
+            loop {
+                let inbox = client.new_inbox();
+                let answers = client.subscribe(inbox.clone()).await.unwrap().take(count).count();
+                client
+                    .publish_with_reply("$SYS.REQ.ACCOUNT.PING.CONNZ", inbox, Bytes::new())
+                    .await
+                    .unwrap();
+                if tokio::time::timeout(Duration::from_secs(1), answers).await == Ok(count) {
+                    break;
+                }
+                assert!(began.elapsed() < 3 * LONG, "a route between the servers stays dead");
+            }
         }
     }
 
