@@ -95,23 +95,31 @@ impl SystemDisk {
     }
 }
 
+/// Calls `sync` for each parent of a folder on the folder's device, from the nearest one upwards.
+fn sync_parents_of(folder: &Path, sync: impl Fn(&File) -> io::Result<()>) -> io::Result<()> {
+    // An earlier run may have created any of them before it was killed. It has not created a mount point.
+    let folder = folder.canonicalize()?;
+    let device = folder.metadata()?.dev();
+    for parent in folder.ancestors().skip(1) {
+        match File::open(parent) {
+            Ok(parent) if parent.metadata()?.dev() == device => {
+                // The root of a Mac is read-only, but has the device number of the home folders.
+                sync(&parent).or_else(ignore_read_only)?;
+            }
+            Err(error) if error.kind() != ErrorKind::PermissionDenied => return Err(error),
+            _ => break,
+        }
+    }
+    Ok(())
+}
+
 impl Disk for SystemDisk {
     fn make_folder(&self) -> io::Result<()> {
         fs::create_dir_all(&self.place.path)
     }
 
     fn sync_parents(&self) -> io::Result<()> {
-        // An earlier run may have created any of them before it was killed. It has not created a mount point.
-        let folder = self.place.path.canonicalize()?;
-        let device = folder.metadata()?.dev();
-        for parent in folder.ancestors().skip(1) {
-            match File::open(parent) {
-                Ok(parent) if parent.metadata()?.dev() == device => parent.sync_all()?,
-                Err(error) if error.kind() != ErrorKind::PermissionDenied => return Err(error),
-                _ => break,
-            }
-        }
-        Ok(())
+        sync_parents_of(&self.place.path, File::sync_all)
     }
 
     fn lock(&self) -> io::Result<Option<Box<dyn Send + Sync>>> {
@@ -253,5 +261,23 @@ impl DiskFile for SystemFile {
             }
             result => result,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+
+    use super::*;
+
+    #[test]
+    fn a_read_only_parent_needs_no_sync_but_a_failed_sync_is_an_error() {
+        let parent = tempfile::tempdir().unwrap();
+        let folder = parent.path().join("events");
+        fs::create_dir(&folder).unwrap();
+        let sync_with = |answer: Errno| sync_parents_of(&folder, |_| Err(answer.into()));
+
+        sync_with(Errno::ROFS).unwrap();
+        assert_eq!(Errno::from_io_error(&sync_with(Errno::IO).unwrap_err()), Some(Errno::IO));
     }
 }
