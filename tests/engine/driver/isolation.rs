@@ -353,8 +353,9 @@ mod signals {
 
             for round in 0..repeats(300) {
                 MUST_STAY.store(true, SeqCst);
+                let thread = busy.as_pthread_t() as libc::pthread_t; // a pointer with musl
                 // SAFETY: the thread is not joined yet.
-                assert_eq!(unsafe { libc::pthread_kill(busy.as_pthread_t(), libc::SIGUSR2) }, 0);
+                assert_eq!(unsafe { libc::pthread_kill(thread, libc::SIGUSR2) }, 0);
                 until(|| IS_SUSPENDED.load(SeqCst));
                 ask.send(round).unwrap();
                 assert_eq!(replies.recv().unwrap().1, round);

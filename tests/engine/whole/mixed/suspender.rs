@@ -16,7 +16,7 @@ pub(super) fn suspend(thread: &JoinHandle<()>) {
     // SAFETY: the handler only sleeps. No other test uses this signal.
     HANDLER.call_once(|| _ = unsafe { libc::signal(libc::SIGUSR1, sleep as *const () as usize) });
     // SAFETY: the thread is not joined yet. The call fails if it has ended.
-    unsafe { libc::pthread_kill(thread.as_pthread_t(), libc::SIGUSR1) };
+    unsafe { libc::pthread_kill(thread.as_pthread_t() as _, libc::SIGUSR1) };
 }
 
 /// Elsewhere, only the scheduler suspends threads.

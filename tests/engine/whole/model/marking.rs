@@ -6,7 +6,7 @@ use super::ends::Place;
 use super::world::{World, pick};
 
 /// Ids of marks in the history are above those of all parcels.
-const MARKS: usize = 1 << 40;
+const MARKS: usize = 1 << (usize::BITS - 2);
 
 /// A mark.
 pub(crate) struct Noted {
