@@ -8,6 +8,8 @@ mod imports;
 mod layout;
 #[path = "tidy/manual.rs"]
 mod manual;
+#[path = "tidy/platforms.rs"]
+mod platforms;
 #[path = "tidy/released_paths.rs"]
 mod released_paths;
 

@@ -1,7 +1,6 @@
 //! A peer with valid credentials that does what no node does.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -17,7 +16,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use serde::Serialize;
 use tokio::runtime::Runtime;
 
-use super::support::{CHILDREN, LONG, done, wait_for};
+use super::support::{LONG, done, wait_for};
 
 const SOON: Duration = Duration::from_secs(20);
 
@@ -181,13 +180,19 @@ fn a_peer_that_stops_a_stream_and_keeps_the_other_half_harms_nobody() {
 }
 
 /// How much memory this process has.
+#[cfg(target_os = "linux")]
 fn memory() -> usize {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap();
     pages.split(' ').nth(1).unwrap().parse::<usize>().unwrap() * 4096
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_peer_that_asks_without_end_and_never_reads_takes_no_memory() {
+    use std::process::{Command, Stdio};
+
+    use super::support::CHILDREN;
+
     // The test runs again in a process of its own, so that the memory of other tests does not count.
     const ALONE: &str = "MAINSPRING_TEST_ALONE";
     if std::env::var_os(ALONE).is_none() {

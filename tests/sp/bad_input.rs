@@ -6,9 +6,9 @@ use std::os::unix::net::UnixStream;
 
 use mainspring::sp::ConfigOption::*;
 use mainspring::sp::*;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::decoding::UPGRADE;
+use crate::descriptors::allow_many_descriptors;
 use crate::support::*;
 
 /// A REP with a good client, and an endpoint for bad ones.
@@ -178,8 +178,7 @@ fn a_peer_too_many() {
 
 #[test]
 fn ten_thousand_silent_connections() {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    setrlimit(Resource::Nofile, Rlimit { current: maximum.or(Some(16_384)), maximum }).unwrap();
+    allow_many_descriptors();
     let mut server = Server::new("tcp", LIMIT);
     let mut silent = Vec::new();
     while silent.len() < 10_000 {

@@ -6,6 +6,8 @@ mod bad_input;
 #[cfg(feature = "cli")]
 mod cat;
 mod decoding;
+#[path = "../support/descriptors.rs"]
+mod descriptors;
 mod devices;
 mod ends;
 #[cfg(feature = "cli")]

@@ -4,6 +4,8 @@
 
 mod connections;
 mod decoding;
+#[path = "../support/descriptors.rs"]
+mod descriptors;
 mod http;
 mod levels;
 mod memory;

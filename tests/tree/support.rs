@@ -10,6 +10,8 @@ use futures_util::StreamExt;
 use mainspring::object::*;
 use parking_lot::Mutex;
 
+use crate::descriptors::allow_many_descriptors;
+
 pub(crate) const LONG: Duration = Duration::from_secs(60);
 pub(crate) const FREE_PORT: &str = "ws://127.0.0.1:0";
 pub(crate) const OBJECT: ([&str; 1], &str) = (["room"], "temperature");
@@ -28,6 +30,8 @@ pub(crate) fn client(url: &str, name: &str) -> (Exchange, WebsocketConnector) {
 }
 
 pub(crate) fn client_with(builder: ConnectorBuilder, url: &str) -> (Exchange, WebsocketConnector) {
+    // Each connector has a runtime with descriptors of its own, and ten tests run side by side.
+    allow_many_descriptors();
     let exchange = Exchange::new();
     (exchange.clone(), builder.connect(exchange, url).unwrap())
 }
