@@ -26,7 +26,7 @@ fn assert_tagged(frame: &Frame, tag: u8, len: usize) {
 
 #[test]
 fn a_frame_has_two_words_and_acts_as_its_bytes() {
-    assert_eq!(size_of::<Option<Frame>>(), 2 * size_of::<usize>());
+    assert_eq!(size_of::<Option<Frame>>(), size_of::<(usize, u64)>());
     let mut arena = Arena::new();
     let (frame, same, later) = (arena.copy(b"a\n"), arena.copy(b"a\n"), arena.copy(b"b"));
     assert!(frame == same && frame == b"a\n" && frame != later && frame < later);
