@@ -68,7 +68,8 @@ fn serve(folder: &Path, life: u64) {
 
     thread::scope(|scope| {
         scope.spawn(|| {
-            let values = (life << 32..).take(if life > KILLS { 0 } else { usize::MAX });
+            // The last service saves and prunes once more: the last kill may have come between those two calls.
+            let values = (life << 32..).take(if life > KILLS { 25 } else { usize::MAX });
             for value in values.chain([END]) {
                 let seq = sender.send_stamped(value).unwrap();
                 if value % 3 == 0 {
