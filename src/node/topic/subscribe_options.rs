@@ -70,8 +70,8 @@ impl<'a, T: Message> SubscribeOptions<'a, T> {
     /// then needs another worker.
     ///
     /// If other threads or tasks finish the jobs, call [`Topic::drain`] or `Service::drain` instead, and read until
-    /// `Closed`. That comes exactly when all jobs are finished. So it does after `Node::leave` alone, or if the receiver
-    /// becomes a stage only after its close.
+    /// `Closed`. That comes exactly when all jobs are finished. So it does after `Node::leave` alone, or if the
+    /// receiver becomes a stage only after its close.
     ///
     /// The last worker or server also gets the jobs that wait in the pool, within the usual limits: its prefetch, and
     /// one repeat at a time. Any worker can become the last one. So read with a time limit, and finish the open jobs
