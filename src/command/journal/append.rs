@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::value_parser;
 use indicatif::ProgressBar;
 use mainspring::journal::{
-    self, Builder, Codec, Journal, Mirror, RECORD_BYTES_MAX, Raw, Reader, Schema,
+    self, Builder, Codec, Journal, Mirror, RECORD_BYTES_MAX, Raw, Reader, Schema, Stream,
 };
 use mainspring::{Engine, Sender, Seq};
 use rustix::event::{PollFd, PollFlags, Timespec};
@@ -76,9 +76,11 @@ Exit status: 0 if all lines are on the disk, 1 if not, 2 for wrong usage, and 12
 after a signal. After an early end, the message tells how many lines are on the disk.";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {
+    // The file of a secret may be a pipe, and a signal has to end the wait for it.
+    let stream = args.url.as_ref().map(|url| args.stream.at(url)).transpose()?;
     let signals = StopSignals::catch().map_err(Error::Input)?;
-    let builder = match &args.url {
-        Some(url) => take_over(args, url, &signals)?,
+    let builder = match stream {
+        Some(stream) => take_over(args, stream, &signals)?,
         None => Journal::open(&args.folder, LINES, Raw)?,
     };
     check_schema(builder.stored_schema())?;
@@ -115,8 +117,11 @@ fn check_schema(stored: &Schema) -> Result<(), Error> {
 }
 
 /// Stands by until this process is the writer of the stream.
-fn take_over(args: &Args, url: &str, signals: &StopSignals) -> Result<Builder<Vec<u8>>, Error> {
-    let mut stream = args.stream.at(url)?;
+fn take_over(
+    args: &Args,
+    mut stream: Stream,
+    signals: &StopSignals,
+) -> Result<Builder<Vec<u8>>, Error> {
     if let Some(lease) = args.lease {
         stream = stream.lease(lease);
     }

@@ -280,8 +280,7 @@ impl<T: Message> Topic<T> {
     /// `worker` is the receiver, or its address. `seq` is the number with which it has returned the job, not
     /// [`Delivery::seq`]. The repeat can come at once, so wait before this call if the job needs a pause. After the
     /// publisher's [`redeliver`](TopicOptions::redeliver) repeats, the job is undelivered. Later jobs of its key can
-    /// run before it. The last try waits for a worker that has not tried the job, if there is one: only a
-    /// [`job_timeout`](TopicOptions::job_timeout) tells the pool that such a worker hangs.
+    /// run before it. `redeliver` also says which worker gets the last try.
     ///
     /// Returns false if that is no worker, or if the job's publisher has gone. Also returns false for a job that has
     /// not begun, is finished, or was given back before. The next `recv` finishes a job, so call this before.

@@ -221,12 +221,16 @@ impl<'a> TopicOptions<'a> {
     /// [time limit](Self::job_timeout).
     ///
     /// A job without a key prefers a worker that has not tried it, but that worker may be busy for long. So the job can
-    /// also return to a worker that has tried it, after 100 ms. Each repeat doubles that delay, up to 3.2 s. The last
-    /// try waits for a worker that has not tried the job; only a time limit tells the pool that such a worker hangs.
-    /// Once all workers have tried a job, it returns at once.
+    /// also return to a worker that has tried it, after 100 ms. Each repeat doubles that delay, up to 3.2 s. Once all
+    /// workers have tried a job, it returns at once.
     ///
-    /// New jobs with other keys do not wait for a repeated one. A worker that has refused two jobs in a row gets one
-    /// job in 100 ms, unless all workers refuse.
+    /// The last try waits for a worker that has not tried the job. If none of those has begun or finished a job for
+    /// 5 s, it goes to a worker that has failed at it and has finished a later job. A job that such a worker cannot
+    /// decode is undelivered then, but only if four times the workers' prefetch of repeated jobs wait. A run of bad
+    /// jobs that fills the pool looks like a broken worker, and waits until a time limit tells that the others hang.
+    ///
+    /// New jobs with other keys do not wait for a repeated one. A worker that has refused two new jobs in a row gets
+    /// one job in 100 ms, unless all workers refuse.
     pub fn redeliver(mut self, times: u32) -> Self {
         self.policy.repeats_max = times;
         self

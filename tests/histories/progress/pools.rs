@@ -11,7 +11,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{PLAIN, far_and_near, job, next, run, until, worker};
-use crate::network::line::Settings;
+use crate::network::line::{Line, Settings};
 
 const JOB_BYTES: usize = 100;
 /// Values of `capacity_bytes`.
@@ -189,6 +189,47 @@ fn bad_jobs_do_not_fill_a_pool_beside_a_worker_with_a_long_job() {
     for is_own_job in [true, false] {
         far_and_near(async |boss, staff| bad_jobs(boss, staff, is_own_job).await);
     }
+}
+
+/// Hundreds of last tries come due at once. A worker that counted as failing would get only ten of them a second.
+#[test]
+fn many_last_tries_do_not_delay_the_valid_jobs_behind_them() {
+    run(Settings { bytes_a_second: 10_000_000, ..PLAIN }, async |Line { near, .. }| {
+        let jobs = near.topic_options().capacity(200).open::<Bytes>("jobs").unwrap();
+        let _busy = hung_worker(&jobs, near).await;
+        let mut finished = spawn_worker(near, "jobs", 8, |number| number % 2 == 0);
+        let mut publisher = jobs.publisher();
+        tokio::spawn(async move {
+            for number in (0..=u8::MAX).cycle().take(2000) {
+                publisher.send_async(job(number, 1)).await.unwrap();
+            }
+        });
+        for _ in 0..1000 {
+            timeout(Duration::from_secs(8), finished.recv()).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn jobs_that_a_worker_cannot_decode_wait_for_a_busy_one_only_until_they_fill_the_pool() {
+    run(PLAIN, async |line| {
+        let jobs = line.near.topic_options().capacity(4).open::<u32>("jobs").unwrap();
+        let mut busy = jobs.subscribe_options().pool("a").prefetch(1).open().unwrap();
+        let mut publisher = jobs.publisher();
+        publisher.send_async(0).await.unwrap();
+        next(&mut busy).await;
+
+        let small = line.far.topic::<u8>("jobs").unwrap();
+        let mut outdated = small.subscribe_options().pool("a").prefetch(2).open().unwrap();
+        tokio::spawn(async move { while outdated.recv_async().await.is_ok() {} });
+        for (pairs, undelivered) in [(10, 0), (40, 50 - 4 * 3)] {
+            for number in [1000, 1].repeat(pairs) {
+                publisher.send_async(number).await.unwrap();
+            }
+            sleep(Duration::from_secs(20)).await;
+            assert_eq!(jobs.stats().undelivered, undelivered);
+        }
+    });
 }
 
 /// The broken worker has finished some jobs before, and the publisher hears of these together with its first failures.

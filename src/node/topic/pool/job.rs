@@ -87,7 +87,7 @@ pub(in crate::node::topic) struct Job {
     /// How many workers may have begun the job before, or have refused it.
     pub(in crate::node::topic) repeats: u32,
     /// The workers that have failed at the job, each with its last failure.
-    failures: Box<[(u64, Retry)]>,
+    failures: Box<[Failure]>,
     /// Of a request: waits for the answer.
     pub(in crate::node::topic) asker: Option<Asker>,
     /// When the job was first seen, by [`Pool::age_ms`](super::Pool::age_ms).
@@ -98,10 +98,16 @@ pub(in crate::node::topic) struct Job {
 /// The time of a worker's link, as a count of its ticks.
 pub(in crate::node::topic) type Tick = u64;
 
+struct Failure {
+    worker: u64,
+    retry: Retry,
+    /// The worker's jobs from this index on have come after its first failure at this job.
+    later_from: u64,
+}
+
 /// Whether a worker that has failed at a job may get it again.
 pub(in crate::node::topic) enum Retry {
-    /// From this time on. A finished job with an index from `finished_below` on has come after its first failure.
-    From { tick: Tick, finished_below: u64 },
+    From(Tick),
     /// The worker would refuse the job again, for this reason.
     Never(Undeliverable),
 }
@@ -151,15 +157,31 @@ impl Job {
         Label { seq: self.seq, repeats: self.repeats }
     }
 
-    pub(in crate::node::topic) fn note_failure(&mut self, worker: u64, retry: Retry) {
-        let others = std::mem::take(&mut self.failures).into_iter().filter(|it| it.0 != worker);
-        self.failures = others.chain([(worker, retry)]).collect();
+    /// The first `later_from` of a worker stays: after its later failures, a pool that is full of bad jobs may have no
+    /// other job to give it.
+    pub(in crate::node::topic) fn note_failure(
+        &mut self,
+        worker: u64,
+        retry: Retry,
+        later_from: u64,
+    ) {
+        let mut failures = std::mem::take(&mut self.failures).into_vec();
+        match failures.iter_mut().find(|it| it.worker == worker) {
+            Some(failure) => failure.retry = retry,
+            None => failures.push(Failure { worker, retry, later_from }),
+        }
+        self.failures = failures.into();
+    }
+
+    /// Whether a worker has failed at this job, and has finished a later one. It has finished jobs below that index.
+    pub(super) fn is_passed_by(&self, worker: u64, finished_below: u64) -> bool {
+        self.failures.iter().any(|it| it.worker == worker && finished_below > it.later_from)
     }
 
     /// None if the worker has not failed at the job.
     #[inline]
     pub(in crate::node::topic) fn retry_at(&self, worker: u64) -> Option<&Retry> {
-        self.failures.iter().find(|it| it.0 == worker).map(|it| &it.1)
+        self.failures.iter().find(|it| it.worker == worker).map(|it| &it.retry)
     }
 }
 

@@ -17,20 +17,20 @@ impl Schedule {
 
     /// Whether the failures of a job allow it to go to this worker now.
     pub(super) fn may_try(&self, worker: &Worker, job: &Job) -> bool {
-        match job.retry_at(worker.id) {
-            None => true,
-            Some(&Retry::From { tick, finished_below }) => {
+        let Some(retry) = job.retry_at(worker.id) else { return true };
+        let is_working = job.is_passed_by(worker.id, worker.health.finished_below);
+        let outlasts = |other: &Worker| is_working && other.health.is_quiet;
+        match *retry {
+            Retry::From(tick) => {
                 let is_due = tick <= worker.health.retries_due && !worker.health.hangs;
-                let has_worked_since = worker.health.finished_below > finished_below;
-                let may_pass = |untried: &Worker| {
-                    is_due && (!job.tag.is_last_try || has_worked_since && untried.health.is_quiet)
-                };
-                self.untried(job).all(may_pass)
+                self.untried(job).all(|other| is_due && (!job.tag.is_last_try || outlasts(other)))
             }
-            // No worker is left for the job. The link does not send it, and reports it with this worker's reason.
-            Some(Retry::Never(_)) => {
-                self.eligible().all(|other| matches!(job.retry_at(other.id), Some(Retry::Never(_))))
-            }
+            // The link does not send the job, and reports it with this worker's reason. Another worker may have a newer
+            // type, so the job waits for that one unless the repeated jobs begin to fill the pool.
+            Retry::Never(_) => self.eligible().all(|other| {
+                matches!(job.retry_at(other.id), Some(Retry::Never(_)))
+                    || self.has_excess_repeats() && outlasts(other)
+            }),
         }
     }
 

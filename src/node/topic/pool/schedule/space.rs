@@ -26,6 +26,11 @@ impl Schedule {
         self.repeats.min(FREE_REPEATS * self.prefetch_peak)
     }
 
+    /// Whether some of the repeated jobs count for the capacity.
+    pub(super) fn has_excess_repeats(&self) -> bool {
+        self.repeats > self.free_repeats()
+    }
+
     fn withheld(&self) -> usize {
         self.workers.iter().map(Worker::withheld).sum()
     }

@@ -234,17 +234,12 @@ impl InFlight {
 
     /// The worker has failed at the job with this index. That is repeated, if it has repeats left.
     fn repeat(&mut self, index: u64, mut job: Job, reason: &Undeliverable) {
-        // The first failure counts: after the later ones, a pool that is full of bad jobs has no other job to give.
-        let finished_below = match job.retry_at(self.worker.id) {
-            Some(&Retry::From { finished_below, .. }) => finished_below,
-            _ => self.health.finished_below.max(index + 1),
-        };
         let may_pass = matches!(reason, Undeliverable::TimedOut | Undeliverable::GivenBack);
         let retry = match may_pass {
-            true => Retry::From { tick: self.watch.delay_retry(job.repeats), finished_below },
+            true => Retry::From(self.watch.delay_retry(job.repeats)),
             false => Retry::Never(reason.clone()),
         };
-        job.note_failure(self.worker.id, retry);
+        job.note_failure(self.worker.id, retry, self.health.finished_below.max(index + 1));
 
         // A key would select the same worker.
         let has_chance = may_pass || job.tag.key.is_none() && self.worker.has_untried_worker(&job);
@@ -291,8 +286,11 @@ impl InFlight {
             Request::Rejected(index, ref cause) => match self.release(index) {
                 Some(job) if is_recall(cause) => self.return_unbegun(job),
                 Some(job) => {
-                    self.refusals = self.refusals.saturating_add(1);
-                    self.health.has_just_refused = true;
+                    // A second failure at one job says nothing new about the worker.
+                    if job.retry_at(self.worker.id).is_none() {
+                        self.refusals = self.refusals.saturating_add(1);
+                        self.health.has_just_refused = true;
+                    }
                     self.repeat(index, job, &Undeliverable::from_wire(cause));
                 }
                 None => {}
