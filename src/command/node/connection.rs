@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::ArgAction;
 use mainspring::Engine;
-use mainspring::node::{Builder, Node, StartError};
+use mainspring::node::{Builder, Node, StartError, TopicError};
 use tokio::runtime::Runtime;
 
 use super::early_end::{EarlyEnd, FAREWELL, OnEarlyEnd, Reload};
@@ -185,6 +185,11 @@ fn is_machine_name(address: &str) -> bool {
 }
 
 impl Connection {
+    /// Returns the error for a topic that cannot be opened. After a quick refusal or signal, the node has left by then.
+    pub(super) fn not_opened(&self, error: TopicError) -> Error {
+        self.early_end.take_reason().unwrap_or(Error::Topic(error))
+    }
+
     /// Returns the error of a command that has found nothing, after the notes that say why.
     pub(super) fn explained(&self, error: Error) -> Error {
         self.refusals.wait_for_causes();

@@ -98,7 +98,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     check_stdout().map_err(Error::Input)?;
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::CloseThenExit, Vec::new())?;
-    let topic = connection.node.topic::<Bytes>(&args.topic).map_err(Error::Topic)?;
+    let topic =
+        connection.node.topic::<Bytes>(&args.topic).map_err(|it| connection.not_opened(it))?;
     let printed = print(args, &topic);
     // What this node has not printed is undelivered at its publishers.
     connection.end(FAREWELL).and(printed)

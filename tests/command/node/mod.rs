@@ -273,7 +273,7 @@ fn a_refused_command_names_the_cause_and_exits_with_3() {
         user.publish(&args[1..], "hello\n")
     };
     let refused = join("theirs", "stranger");
-    assert_eq!(refused.status.code(), Some(3));
+    assert_eq!(refused.status.code(), Some(3), "{refused:?}");
     assert!(text(&refused.stderr).contains("different secrets"), "{refused:?}");
     assert_eq!(join("ours", "friend").status.code(), Some(0));
     for child in [&mut subscriber, &mut contact] {

@@ -235,7 +235,7 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
 
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::Close, Vec::new())?;
-    let topic = &open_topic(&connection.node, args).map_err(Error::Topic)?;
+    let topic = &open_topic(&connection.node, args).map_err(|it| connection.not_opened(it))?;
     let (list, reports) = (undelivered.clone(), topic.undelivered());
     let collector = thread::Builder::new().name("undelivered".to_owned());
     let collector = collector.spawn(move || list.collect(reports)).map_err(Error::System)?;

@@ -98,7 +98,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let requests = Requests::open(&args.requests)?;
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::CloseThenPrint, Vec::new())?;
-    let service = connection.node.service(&args.service).map_err(Error::Topic)?;
+    let service = connection.node.service(&args.service).map_err(|it| connection.not_opened(it))?;
 
     let asking = Asking { args, node: &connection.node, service, early_end: &connection.early_end };
     let asked = runtime()?.block_on(asking.run(requests));

@@ -98,7 +98,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let runtime = runtime()?;
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::Continue, Vec::new())?;
-    let service = connection.node.service(&args.service).map_err(Error::Topic)?;
+    let service = connection.node.service(&args.service).map_err(|it| connection.not_opened(it))?;
 
     let served = Server::open(args, &service)
         .and_then(|server| runtime.block_on(server.run(&service, &connection.early_end)));
