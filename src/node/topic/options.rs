@@ -229,8 +229,9 @@ impl<'a> TopicOptions<'a> {
     /// decode is undelivered then, but only if four times the workers' prefetch of repeated jobs wait. A run of bad
     /// jobs that fills the pool looks like a broken worker, and waits until a time limit tells that the others hang.
     ///
-    /// New jobs with other keys do not wait for a repeated one. A worker that has refused two new jobs in a row gets
-    /// one job in 100 ms, unless all workers refuse.
+    /// New jobs with other keys do not wait for a repeated one. A worker that has refused two jobs in a row gets one
+    /// job in 100 ms, unless all workers refuse. A job that it has refused before it finished another one does not
+    /// count.
     pub fn redeliver(mut self, times: u32) -> Self {
         self.policy.repeats_max = times;
         self

@@ -112,8 +112,15 @@ pub async fn bad_jobs(boss: &Node, staff: &Node, is_own_job: bool) {
     for number in 0..JOBS {
         publisher.send_async(job(number, 1)).await.unwrap();
     }
+    for _ in 0..2 * JOBS / 3 {
+        finished.recv().await.unwrap();
+    }
+    // A bad job can be the last one that the worker gets. Only a later job shows that the worker is not broken.
     for _ in 0..JOBS / 3 {
-        assert!(finished.recv().await.is_some() && finished.recv().await.is_some());
+        while undelivered.is_empty() {
+            publisher.send_async(job(1, 1)).await.unwrap();
+            sleep(Duration::from_secs(1)).await;
+        }
         assert_eq!(next(&mut undelivered).await.message[0] % 3, 0);
     }
 }

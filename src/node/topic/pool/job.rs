@@ -174,7 +174,7 @@ impl Job {
     }
 
     /// Whether a worker has failed at this job, and has finished a later one. It has finished jobs below that index.
-    pub(super) fn is_passed_by(&self, worker: u64, finished_below: u64) -> bool {
+    pub(in crate::node::topic) fn is_passed_by(&self, worker: u64, finished_below: u64) -> bool {
         self.failures.iter().any(|it| it.worker == worker && finished_below > it.later_from)
     }
 

@@ -286,8 +286,8 @@ impl InFlight {
             Request::Rejected(index, ref cause) => match self.release(index) {
                 Some(job) if is_recall(cause) => self.return_unbegun(job),
                 Some(job) => {
-                    // A second failure at one job says nothing new about the worker.
-                    if job.retry_at(self.worker.id).is_none() {
+                    // The job is to blame if the worker has finished another one since it first failed at it.
+                    if !job.is_passed_by(self.worker.id, self.health.finished_below) {
                         self.refusals = self.refusals.saturating_add(1);
                         self.health.has_just_refused = true;
                     }
