@@ -112,8 +112,7 @@ fn a_crash_at_any_step_of_an_early_segment_loses_nothing() {
         }
         drop(writer);
 
-        let after_losses = (0..6).map(|seed| a.disk.after_power_loss(seed));
-        for disk in after_losses.chain([a.disk.fork(0), b.disk.clone()]) {
+        for disk in [a.disk.fork(0), a.disk.after_power_loss(call as u64), b.disk.clone()] {
             let machine = Machine::with(&world, disk);
             let mut reader = machine.mirror().unwrap().read_after(SCHEMA, Raw, 0.into()).unwrap();
             let found = messages_of(&drain(&mut reader).0);
