@@ -7,7 +7,8 @@ use crate::disk::Fault;
 use crate::machine::{Machine, machines};
 use crate::simulation::World;
 use crate::support::{
-    Running, SCHEMA, check, closed_journal, drain, message, messages, messages_of, snapshot,
+    BLOCK, HEADER, Running, SCHEMA, check, closed_journal, drain, message, messages, messages_of,
+    segment, snapshot,
 };
 
 /// Three of these exceed 1 MiB, and two do not.
@@ -43,6 +44,8 @@ fn only_snapshots_of_more_than_a_mebibyte_together_end_a_segment() {
     assert_eq!(segments(&world), [0]);
     (21..=30).for_each(|index| store_and_save(&mut writer, index, LARGE));
     assert_eq!(segments(&world), [0, 23, 26, 29]);
+    // The zeros ahead have gone.
+    assert_eq!(a.disk.files()[&segment(23)].len(), HEADER + 3 * BLOCK);
 }
 
 #[test]
