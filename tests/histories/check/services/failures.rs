@@ -10,6 +10,8 @@ use crate::step::{Run, Step};
 
 /// A worker that refuses each job gets one in this time, beside a better worker.
 const THROTTLE_MS: u64 = 100;
+/// For so long, a last try waits for a worker that finishes nothing.
+const QUIET_MS: u64 = 5000;
 /// No node is declared dead in a pause of this length.
 const SHORT_PAUSE_MS: u64 = 2500;
 
@@ -184,8 +186,31 @@ fn pause(record: &Record<'_>, pool: Team, visit @ (message, receipt): Visit<'_>)
     Ok(())
 }
 
-/// Beside a worker that has not tried it, a repeat without a key returns only after a delay, and not for its last try.
-/// A job with a key ends when it is set aside.
+/// Whether a job's worker has finished another job since it first got this one, while no untried worker has finished a
+/// job of the publisher for five seconds.
+fn has_outlasted(record: &Record<'_>, pool: Team, (message, receipt): Visit<'_>) -> bool {
+    let finishes = |worker: &Player<'_>| -> Vec<Line> {
+        let own = record.visits(worker).filter(|(it, _)| it.node == message.node);
+        let finished = own.filter(|(_, it)| it.refused.is_none()).map(|(_, it)| it.finished);
+        finished.filter(|line| *line < receipt.line).collect()
+    };
+    let is_recent =
+        |line: &Line| (DELAY_MS..QUIET_MS - DELAY_MS).contains(&record.ms(*line, receipt.line));
+    record.team(Some(pool)).all(|worker| {
+        match message.receipts.iter().find(|it| it.sub == worker.sub && it.line < receipt.line) {
+            Some(first) => {
+                worker.sub != receipt.sub || finishes(worker).iter().any(|it| first.line < *it)
+            }
+            None => {
+                !record.is_steady(worker, message.node, message.line, receipt.line)
+                    || !finishes(worker).iter().any(is_recent)
+            }
+        }
+    })
+}
+
+/// Beside a worker that has not tried it, a repeat without a key returns only after a delay, and for its last try only
+/// if that worker is quiet. A job with a key ends when it is set aside.
 fn next_worker(record: &Record<'_>, pool: Team, (message, receipt): Visit<'_>) -> Verdict {
     let Message { node, job, key, .. } = *message;
     let Receipt { line, sub, .. } = *receipt;
@@ -198,7 +223,9 @@ fn next_worker(record: &Record<'_>, pool: Team, (message, receipt): Visit<'_>) -
     if let (None, Some(own)) = (key, earlier().filter(|it| it.sub == sub).last()) {
         let has_rival = has_untried(record, pool, message, last.line, line);
         demand!(
-            !has_rival || receipt.repeats < record.policies[&node].redeliver,
+            !has_rival
+                || receipt.repeats < record.policies[&node].redeliver
+                || has_outlasted(record, pool, (message, receipt)),
             "repeated elsewhere",
             "line {line}: the last try of job {job:?} returns to sub {sub}, and another worker has not tried it"
         );
