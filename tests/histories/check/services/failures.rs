@@ -203,7 +203,8 @@ fn has_outlasted(record: &Record<'_>, pool: Team, (message, receipt): Visit<'_>)
             }
             None => {
                 !record.is_steady(worker, message.node, message.line, receipt.line)
-                    || !finishes(worker).iter().any(is_recent)
+                    || record.ms(worker.began, receipt.line) >= QUIET_MS - DELAY_MS
+                        && !finishes(worker).iter().any(is_recent)
             }
         }
     })
