@@ -29,8 +29,7 @@ impl Stream {
     ///
     /// # Errors
     ///
-    /// - [`Stream`](Error::Stream), with [`StreamRefusal::Exists`] if the name is taken. The reason is
-    ///   [`CreatedEmpty`](StreamRefusal::CreatedEmpty) if that stream began empty, and the folder has other records.
+    /// - [`Stream`](Error::Stream), with [`StreamRefusal::Exists`] if the name is taken.
     /// - [`InUse`](Error::InUse) while a writer or a mirror has the folder; any damage in it; an error of the disk.
     /// - [`Unreachable`](Error::Unreachable). After that, or after a crash, a second call finishes the upload.
     pub fn create(&self, folder: impl AsRef<Path>, replicas: u8) -> Result<Seq> {
@@ -76,18 +75,7 @@ impl Folder {
             link.transfer(|it, timeout| it.create(new_token, replicas, timeout))?;
             token_for_upload(link, has_journal)
         })?;
-        let Some(token) = token else {
-            let first =
-                link.retry(|link| link.transfer(|it, timeout| it.get(Lookup::Index(1), timeout)))?;
-            let is_empty = StreamMessage::decode(&first.unwrap_or_default())
-                .is_ok_and(|(first, _)| replica.meets_empty_journal(first.piece.bytes));
-            let path = self.path().into();
-            return Err(stream.refused(if is_empty {
-                StreamRefusal::CreatedEmpty(path)
-            } else {
-                StreamRefusal::Exists
-            }));
-        };
+        let token = token.ok_or_else(|| stream.refused(StreamRefusal::Exists))?;
 
         let chain = Chain {
             link,

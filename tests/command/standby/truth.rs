@@ -131,9 +131,9 @@ fn a_folder_with_records_is_told_that_the_stream_was_created_empty() {
         "with an empty journal\nwarning: ",
     );
 
-    for words in
-        ["append orders --stream URL", "mirror URL orders --once", "create URL orders --replicas 1"]
-    {
+    // Released programs take this error for "another process has created it".
+    assert_says(&site.run("create URL orders --replicas 1", "", 1), "it exists already");
+    for words in ["append orders --stream URL", "mirror URL orders --once"] {
         let said = site.run(words, "", 1);
         assert_says(&said, "it was created with an empty journal");
         assert!(said.contains("Keep that folder") && !said.contains("empty folder"), "{said}");

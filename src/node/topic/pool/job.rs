@@ -173,7 +173,7 @@ impl Job {
         self.failures = failures.into();
     }
 
-    /// Whether a worker has failed at this job, and has finished a later one. It has finished jobs below that index.
+    /// Whether a worker has failed at this job, and has finished a later one. `finished_below` is from its `Health`.
     pub(in crate::node::topic) fn is_passed_by(&self, worker: u64, finished_below: u64) -> bool {
         self.failures.iter().any(|it| it.worker == worker && finished_below > it.later_from)
     }
