@@ -60,7 +60,6 @@ const UNSAFE: &[&str] = &[
     "benches/slots.rs",
     "perf/c/src/shell.rs",
     "perf/src/count/slow_clock.rs",
-    "perf/src/scenario/suspended.rs",
     "tests/allocation/main.rs",
     "tests/allocation/hot.rs",
     "tests/engine/driver/isolation.rs",

@@ -1,83 +1,63 @@
 //! One contender in a child process of this program, for runs that need their own environment.
-//!
-//! ```text
-//!  parent ── perf child '<Job as JSON>' ──▶ child
-//!         ◀──────── figures as JSON ───────
-//! ```
 
-use std::collections::BTreeMap;
-use std::io;
-use std::process::Command;
+use std::io::Write;
+use std::process::{Command, Output};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use crate::contenders::ContenderId;
+use crate::effort::Effort;
 use crate::failure::{Failure, Result};
-use crate::load::{CAPACITY, Load};
-use crate::message::Payload;
-use crate::scenario;
-use crate::trial::Trial;
+use crate::scenario::Scenario;
 
 /// The variable that names a mechanism of the engine which is switched off.
 pub(crate) const WITHOUT: &str = "MAINSPRING_WITHOUT";
 
-#[derive(Debug, Serialize, Deserialize)]
+/// The arguments of a child.
+#[derive(Debug, clap::Args)]
 pub(crate) struct Job {
     scenario: String,
-    contender: String,
-    batch: usize,
-    setting: usize,
-    spin_up: Duration,
+    contender: ContenderId,
+    spin_up_ms: u64,
     /// The messages of each run. The last run counts, and the others warm the process up.
     runs: Vec<u64>,
 }
 
-/// What a child has reported.
-pub(crate) struct Answer {
-    pub(crate) figures: BTreeMap<String, f64>,
-    pub(crate) stderr: String,
+/// Returns the arguments for a child that runs one contender.
+pub(crate) fn arguments(
+    scenario: &Scenario,
+    id: ContenderId,
+    spin_up: Duration,
+    runs: &[u64],
+) -> Vec<String> {
+    let names = ["child", scenario.name, id.name()].map(String::from);
+    let numbers = [&[spin_up.as_millis() as u64], runs].concat();
+    names.into_iter().chain(numbers.iter().map(u64::to_string)).collect()
 }
 
-impl Job {
-    /// Runs of one contender in the first setting of a trial.
-    pub(crate) fn new(trial: &Trial, id: ContenderId, runs: Vec<u64>) -> Self {
-        let (scenario, contender) = (trial.scenario.name.into(), id.name().into());
-        let Load { batch, spin_up, .. } = trial.load;
-        Self { scenario, contender, batch, setting: trial.settings[0], spin_up, runs }
+/// Runs a command to its end, and fails unless it succeeds.
+pub(crate) fn output(command: &mut Command) -> Result<Output> {
+    let output = command.output()?;
+    if !output.status.success() {
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        return Err(Failure::Child(format!("the child ended with {}\n{stderr}", output.status)));
     }
-
-    /// Runs the job in a child. `command` is this program, or a tool that starts it.
-    pub(crate) fn spawn(&self, mut command: Command) -> Result<Answer> {
-        let job = serde_json::to_string(self).map_err(io::Error::from)?;
-        let output = command.args(["child", &job]).output()?;
-        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        match serde_json::from_slice(&output.stdout) {
-            Ok(figures) if output.status.success() => Ok(Answer { figures, stderr }),
-            _ => Err(Failure::Child(format!(
-                "{}: the child ended with {}\n{stderr}",
-                self.scenario, output.status
-            ))),
-        }
-    }
+    Ok(output)
 }
 
-/// Runs a job in this process, and prints its figures.
-pub(crate) fn serve(job: &str) -> Result<()> {
+/// Runs a job in this process, and prints its nanoseconds.
+pub(crate) fn serve(job: &Job, out: &mut impl Write) -> Result<()> {
     // The ablation would compare the whole engine with itself.
     if std::env::var_os(WITHOUT).is_some() && !mainspring::parts::HAS_SWITCHES {
         return Err(Failure::Child(format!("{WITHOUT} is set, but this build has no switches")));
     }
-    let Job { scenario, contender, batch, setting, spin_up, runs } =
-        serde_json::from_str(job).map_err(io::Error::from)?;
-    let scenario = scenario::ALL.iter().find(|known| known.name == scenario);
-    let (scenario, id) = scenario
-        .zip(ContenderId::named(&contender))
-        .ok_or_else(|| Failure::set_up("unknown name"))?;
-    let mut figures = BTreeMap::new();
-    for messages in runs {
-        let load = Load { messages, batch, setting, spin_up, ..Load::of(CAPACITY) };
-        figures.extend(scenario.run(id, Payload::Word, &load)?);
+    let scenario = Scenario::named(&job.scenario);
+    let mut load = scenario.load(Effort::default());
+    load.spin_up = Duration::from_millis(job.spin_up_ms);
+
+    let mut ns = f64::NAN;
+    for &messages in &job.runs {
+        load.messages = messages;
+        ns = scenario.run(job.contender, load)?;
     }
-    Ok(serde_json::to_writer(io::stdout(), &figures).map_err(io::Error::from)?)
+    Ok(write!(out, "{ns}")?)
 }

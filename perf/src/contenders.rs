@@ -8,9 +8,9 @@
 //! | `ends` | the calls that a scenario measures: send and receive |
 //! | `id` | the names and the types of all contenders |
 //! | `mainspring` | every capability |
-//! | `channels` | bounded channels that block: crossbeam-channel, crossfire, flume and others |
+//! | `channels` | bounded channels that block: crossbeam-channel, crossfire and others |
 //! | `rtrb`, `disruptor` | rings, which leave the `waiting` to their users |
-//! | `broadcasts`, `select` | one sender to several receivers, and several channels to one |
+//! | `broadcasts` | one sender to several receivers |
 //! | `sequencers`, `clocked_dispatch` | total orders |
 //! | `gateways` | senders that wait for the sequence number of each message |
 //! | `work_queues` | several receivers that share the messages of one channel |
@@ -30,7 +30,6 @@ pub(crate) mod gateways;
 mod id;
 mod mainspring;
 mod rtrb;
-mod select;
 mod sequencers;
 pub(crate) mod singles;
 pub(crate) mod states;
@@ -45,7 +44,6 @@ pub(crate) use self::id::{ContenderId, types};
 pub(crate) use self::waiting::Polled;
 use crate::failure::Result;
 use crate::load::Load;
-use crate::message::Message;
 
 /// One way to carry messages. Each run opens its own value, and keeps it until the run is over.
 pub(crate) trait Contender: Sized + Send + Sync + 'static {
@@ -60,54 +58,48 @@ impl<C: Default + Send + Sync + 'static> Contender for C {
 
 /// The contender's cheapest channel for one sender and one receiver.
 pub(crate) trait Pair: Contender {
-    fn pair<T: Message>(&self, load: &Load) -> Result<(impl Sender<T>, impl Receiver<T>)>;
+    fn pair(&self, load: &Load) -> Result<(impl Sender, impl Receiver)>;
 }
 
-/// Receivers to which any number of senders can be added.
+/// Channels whose sender can be cloned.
 pub(crate) trait FanIn: Contender {
-    type Address<T: Message>;
-    type Sender<T: Message>: Sender<T>;
-    type Receiver<T: Message>: Receiver<T>;
+    type Sender: Sender + Clone;
+    type Receiver: Receiver;
 
-    fn receiver<T: Message>(&self, load: &Load) -> Result<Addressed<Self, T>>;
-    fn sender<T: Message>(&self, to: &Self::Address<T>) -> Result<Self::Sender<T>>;
+    fn channel(&self, load: &Load) -> Result<(Self::Sender, Self::Receiver)>;
 
-    /// Opens a receiver whose channels hold `capacity` messages.
-    fn small<T: Message>(&self, load: &Load, capacity: usize) -> Result<Addressed<Self, T>> {
-        self.receiver(&Load { capacity, ..*load })
-    }
-
-    /// Returns a call that clones a sender, sends by the clone, and drops it. A peer's address is a sender.
-    fn cloning<T: Message>(&self, to: &Self::Address<T>) -> Result<impl Fn(T) -> Result<()>> {
-        Ok(move |value| Ok(self.sender(to)?.send(value)?))
-    }
-
-    /// Returns such a call for a sender whose clones share a channel.
-    fn sharing<T: Message>(&self, to: &Self::Address<T>) -> Result<impl Fn(T) -> Result<()>> {
-        self.cloning(to)
-    }
-
-    /// Opens senders that share one channel, as the clones of a peer's sender do.
-    fn shared<T: Message>(
-        &self,
-        to: &Self::Address<T>,
-        count: usize,
-    ) -> Result<Vec<impl Sender<T>>> {
-        (0..count).map(|_| self.sender(to)).collect()
-    }
-
-    /// Opens one sender that addresses several receivers.
-    fn router<T: Message>(&self, to: &[Self::Address<T>]) -> Result<impl Router<T>> {
-        to.iter().map(|to| self.sender(to)).collect::<Result<Vec<_>>>()
-    }
-
-    /// Completes the joining of these receivers and of all senders, if that is a separate step.
-    fn complete_joins<T: Message>(&self, _receivers: &[Self::Receiver<T>]) -> Result<()> {
-        Ok(())
+    /// Returns a sender whose clones share one queue, as those of most peers do anyway.
+    fn share(sender: Self::Sender) -> impl Sender + Clone {
+        sender
     }
 }
 
-pub(crate) type Addressed<C, T> = (<C as FanIn>::Address<T>, <C as FanIn>::Receiver<T>);
+/// What the clones of mainspring's sender are. A peer has one kind of sender.
+#[derive(Clone, Copy)]
+pub(crate) enum Clones {
+    /// Each is a `Sender` with a lane of its own.
+    Lanes,
+    /// They are one `SharedSender`.
+    Shared,
+}
+
+impl Clones {
+    /// The number of lanes that so many clones have.
+    pub(crate) fn lanes(self, clones: usize) -> usize {
+        match self {
+            Self::Lanes => clones,
+            Self::Shared => 1,
+        }
+    }
+}
+
+/// So many senders, each of which can send to each of as many receivers.
+pub(crate) trait Routers: Contender {
+    fn routers(&self, load: &Load, count: usize) -> Many<impl Router, impl Receiver>;
+}
+
+/// Some senders and some receivers.
+pub(crate) type Many<S, R> = Result<(Vec<S>, Vec<R>)>;
 
 /// A sender and its receivers.
 pub(crate) type Group<S, R> = Result<(S, Vec<R>)>;
@@ -117,33 +109,17 @@ pub(crate) const GROUP_SIZE: usize = 4;
 
 /// One sender, and [`GROUP_SIZE`] receivers that get each of its messages.
 pub(crate) trait Broadcast: Contender {
-    fn broadcast<T: Message>(&self, load: &Load) -> Group<impl Sender<T>, impl Receiver<T>>;
+    fn broadcast(&self, load: &Load) -> Group<impl Sender, impl Receiver>;
 }
 
-/// A broadcast to three receivers, some of which get a message only after others have handled it.
-pub(crate) trait Stages: Contender {
-    fn stages<T: Message>(
-        &self,
-        load: &Load,
-        shape: Shape,
-    ) -> Group<impl Sender<T>, impl Receiver<T>>;
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Shape {
-    /// Two receivers without dependencies, and a third one behind both.
-    Diamond,
-    /// Three receivers, one behind the other.
-    Pipeline,
+/// A broadcast to three receivers. The third gets a message only after the other two have handled it.
+pub(crate) trait Diamond: Contender {
+    fn diamond(&self, load: &Load) -> Group<impl Sender, impl Receiver>;
 }
 
 /// One sender, and [`GROUP_SIZE`] receivers. Each message goes to one of them.
 pub(crate) trait Choose: Contender {
-    fn choose<T: Message>(
-        &self,
-        load: &Load,
-        choice: Choice,
-    ) -> Group<impl Sender<T>, impl Receiver<T>>;
+    fn choose(&self, load: &Load, choice: Choice) -> Group<impl Sender, impl Receiver>;
 }
 
 /// How a sender chooses one receiver of a group.
@@ -157,62 +133,27 @@ pub(crate) enum Choice {
 
 /// [`SENDERS`] senders, and [`GROUP_SIZE`] receivers. The first receiver that asks gets the next message.
 pub(crate) trait WorkQueue: Contender {
-    fn work_queue<T: Message>(
-        &self,
-        load: &Load,
-    ) -> Result<(Vec<impl Sender<T>>, Vec<impl Receiver<T>>)>;
+    fn work_queue(&self, load: &Load) -> Many<impl Sender, impl Receiver>;
 }
-
-/// Two senders, two more with another message type, and one receiver that merges their messages.
-pub(crate) trait Merge: Contender {
-    fn merge<T: Message>(
-        &self,
-        load: &Load,
-    ) -> Merged<impl Sender<T>, impl Sender<T>, impl Receiver<T>>;
-}
-
-pub(crate) type Merged<A, B, R> = Result<([A; 2], [B; 2], R)>;
 
 /// The number of senders of a total order, and of a work queue.
 pub(crate) const SENDERS: usize = 4;
 /// The number of workers of a log pipeline.
 const WORKERS: usize = 3;
 
-/// [`SENDERS`] senders whose messages get consecutive sequence numbers, and their receivers.
-pub(crate) type Ordered<S, R> = Result<(Vec<S>, Vec<R>)>;
-
 /// A total order in which sender n sends to receiver n modulo `receivers`.
 pub(crate) trait Order: Contender {
-    fn order<T: Message>(
-        &self,
-        load: &Load,
-        receivers: usize,
-    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>>;
+    fn order(&self, load: &Load, receivers: usize) -> Many<impl Sender, impl OrderedReceiver>;
 }
 
 /// A total order that is split by key among [`WORKERS`] threads, and restored for one receiver.
 pub(crate) trait Reorder: Contender {
-    fn reorder<T: Message + Ord>(
-        &self,
-        load: &Load,
-    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>>;
+    fn reorder(&self, load: &Load) -> Many<impl Sender, impl OrderedReceiver>;
 }
-
-/// A channel, and a closure that takes sequence numbers of the same order without a message.
-pub(crate) trait Marks: Contender {
-    fn marks<T: Message>(
-        &self,
-        load: &Load,
-    ) -> Result<(impl Sender<T>, impl OrderedReceiver<T>, impl Mark)>;
-}
-
-/// Takes the next sequence number of the order.
-pub(crate) trait Mark: FnMut() -> Result<u64, Closed> + Send + 'static {}
-impl<F: FnMut() -> Result<u64, Closed> + Send + 'static> Mark for F {}
 
 /// A channel, and a clock that can be read without running the dispatcher.
 pub(crate) trait Clocked {
-    fn clocked<T: Message>(load: &Load) -> Result<(impl Sender<T>, impl Receiver<T>, impl Clock)>;
+    fn clocked(load: &Load) -> Result<(impl Sender, impl Receiver, impl Clock)>;
 }
 
 /// Returns how many messages have a sequence number, and since when.
@@ -227,35 +168,50 @@ mod tests {
 
     /// Scenarios check sums, which do not show a wrong order or a batch above its limit.
     fn keeps_the_order<C: Pair>() {
-        for spins in [false, true] {
-            let load = Load { spins, ..Load::of(64) };
-            let contender = C::open(&load).unwrap();
-            let (mut sender, mut receiver) = contender.pair::<u64>(&load).unwrap();
-            thread::spawn(move || (0..100).try_for_each(|n| sender.send_batch(9 * n..9 * n + 9)));
-            let mut received = Vec::new();
-            while let Ok(value) = receiver.recv() {
-                received.push(value);
-                assert!(receiver.recv_batch(7, |value| received.push(value)).unwrap_or(0) <= 7);
-            }
-            assert!(received.into_iter().eq(0..900));
+        let load = Load::SINGLE.with_capacity(64);
+        let contender = C::open(&load).unwrap();
+        let (mut sender, mut receiver) = contender.pair(&load).unwrap();
+        thread::spawn(move || (0..100).try_for_each(|n| sender.send_batch(9 * n..9 * n + 9)));
+        let mut received = Vec::new();
+        while let Ok(value) = receiver.recv() {
+            received.push(value);
+            assert!(receiver.recv_batch(7, |value| received.push(value)).unwrap_or(0) <= 7);
         }
+        assert!(received.into_iter().eq(0..900));
     }
 
     #[test]
     fn each_kind_of_channel_keeps_the_order_until_the_end() {
         keeps_the_order::<types::Rtrb>();
         keeps_the_order::<types::Disruptor>();
-        keeps_the_order::<types::Flume>();
         keeps_the_order::<types::Crossfire>();
         keeps_the_order::<types::Rapidfire>();
         keeps_the_order::<types::Fanring>();
     }
 
+    /// The messages that four senders of 64 slots can send to a receiver that does not read.
+    fn buffered<C: FanIn>() -> usize {
+        let load = Load::SINGLE.with_capacity(64).with_senders(4);
+        let contender = C::open(&load).unwrap();
+        let (sender, _receiver) = contender.channel(&load).unwrap();
+        let fill = |sender: &mut C::Sender| (0..).take_while(|&nth| sender.try_send(nth)).count();
+        vec![sender; 4].iter_mut().map(fill).sum()
+    }
+
+    #[test]
+    fn a_shared_channel_holds_as_much_as_the_lanes_of_its_senders() {
+        assert_eq!(buffered::<types::Mainspring>(), 256);
+        assert_eq!(buffered::<types::Crossbeam>(), 256);
+        assert_eq!(buffered::<types::Crossfire>(), 256);
+        assert_eq!(buffered::<types::Rapidfire>(), 256);
+        assert_eq!(buffered::<types::Fanring>(), 256);
+    }
+
     #[test]
     fn each_chosen_receiver_gets_its_share() {
-        let load = Load::of(64);
         for choice in [Choice::ByKey, Choice::ByTurn] {
-            let (mut sender, receivers) = channels::Crossbeam.choose::<u64>(&load, choice).unwrap();
+            let (mut sender, receivers) =
+                channels::Crossbeam.choose(&Load::SINGLE, choice).unwrap();
             sender.send_batch(0..64).unwrap();
             drop(sender);
             for mut receiver in receivers {

@@ -10,17 +10,13 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-use gauge::{Better, Measure, Probe, Sample, Tally};
+use gauge::{Better, Measure, Probe, Sample};
 use mainspring::Engine;
 
 use crate::contenders::{Receiver, Sender};
+use crate::effort::Effort;
 use crate::failure::{Result, check};
 use crate::thread_group::{ThreadGroup, repeat_for};
-
-const EXAMPLES: &str = "\
-Examples:
-  cargo perf cores                              from one thread to one for each core
-  cargo perf cores --threads 1,8,64 --rounds 9  only these numbers of threads";
 
 const METHOD: &str = "Million messages a second, of all threads together. Each thread sends a burst on a channel of \
     its own by `send`, and then receives it by `recv`. Ours has one engine for all threads. The bare counter passes no \
@@ -32,37 +28,6 @@ const BURSTS_PER_STEP: u64 = 256;
 /// The time after which a run counts as hung.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Arguments of `cargo perf cores`.
-#[derive(Debug, clap::Args)]
-#[command(after_help = EXAMPLES)]
-pub(crate) struct Args {
-    /// The numbers of threads, separated by commas [default: 1 to the number of cores].
-    #[arg(long, value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(u16).range(1..=1024))]
-    threads: Vec<u16>,
-    /// How often each contender has its turn [default: 21, quick: 1].
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
-    rounds: Option<u32>,
-    /// Makes the runs very short: this shows that everything works, but the figures mean nothing.
-    #[arg(long)]
-    quick: bool,
-}
-
-impl Args {
-    fn cases(&self) -> Vec<Case> {
-        let mut counts: Vec<usize> = self.threads.iter().map(|&count| count.into()).collect();
-        if counts.is_empty() {
-            counts.extend(1..=thread::available_parallelism().map_or(1, usize::from));
-        }
-        counts.sort_unstable();
-        counts.dedup();
-
-        let with_burst = |burst| {
-            counts.iter().map(move |&threads| Case { threads, burst, is_quick: self.quick })
-        };
-        BURSTS.into_iter().flat_map(with_burst).collect()
-    }
-}
-
 /// A contender, and its run. That returns million messages a second.
 type Contender = (&'static str, fn(Case) -> Result<f64>);
 
@@ -72,37 +37,24 @@ const CONTENDERS: [Contender; 3] = [
     ("a bare `fetch_add`", bare_counter),
 ];
 
-/// Prints the medians of all rounds, and then the ratios in each placement of the cores.
-pub(crate) fn run(args: &Args, out: &mut impl Write) -> Result<()> {
-    let mut tally = Tally::new("cores", METHOD.into())?;
-    if args.quick {
-        tally.mark_quick();
-    }
-    let rounds = args.rounds.unwrap_or(if args.quick { 1 } else { 21 });
-    let cases = args.cases();
+pub(crate) fn run(effort: Effort, out: &mut impl Write) -> Result<()> {
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let with_burst = |burst| (1..=cores).map(move |threads| Case { threads, burst, effort });
+    let cases = Vec::from_iter(BURSTS.into_iter().flat_map(with_burst));
 
-    let mut rates = vec![CONTENDERS.map(|_| Vec::new()); cases.len()];
+    let mut tally = effort.tally("cores", METHOD)?;
     let mut probe = Probe::default();
-    while let Some(round) = tally.next_round(rounds as usize) {
-        for (&case, rates) in cases.iter().zip(&mut rates) {
+    while let Some(round) = tally.next_round(effort.rounds()) {
+        for &case in &cases {
             let what = &case.label();
-            for at in gauge::in_turn(round, CONTENDERS.len()) {
-                let (name, run) = CONTENDERS[at];
+            for (name, run) in gauge::in_turn(round, CONTENDERS.len()).map(|at| CONTENDERS[at]) {
                 let (rate, line_ns) = probe.around(|| run(case));
                 let value = rate.map_err(|failure| failure.of(name).of(what))?;
                 let line_ns = (case.threads > 1).then_some(line_ns);
                 tally.add(Measure { what, better: Better::More }, name, Sample { value, line_ns });
-                rates[at].push(value);
             }
         }
     }
-
-    let header = ["million messages a second", "one engine", CONTENDERS[1].0, CONTENDERS[2].0];
-    let rows = cases.iter().zip(rates).map(|(case, rates)| {
-        let [one, own, bare] = rates.map(gauge::median).map(gauge::digits);
-        [case.label(), one, own, bare]
-    });
-    writeln!(out, "{}\n", gauge::markdown(header, rows))?;
     Ok(tally.finish(out)?)
 }
 
@@ -111,7 +63,7 @@ struct Case {
     threads: usize,
     /// The messages that a thread sends before it receives them.
     burst: u64,
-    is_quick: bool,
+    effort: Effort,
 }
 
 impl Case {
@@ -127,8 +79,7 @@ impl Case {
         self,
         open: impl FnOnce() -> F + Clone + Send + 'static,
     ) -> Result<f64> {
-        let [spin_up, time] =
-            if self.is_quick { [0, 1] } else { [20, 50] }.map(Duration::from_millis);
+        let [spin_up, time] = self.effort.choose([20, 50], [0, 1]).map(Duration::from_millis);
         let mut threads = ThreadGroup::new(self.threads, spin_up);
         for open in vec![open; self.threads] {
             threads.spawn("both", move |barrier| {

@@ -10,15 +10,19 @@ pub(crate) mod forms;
 pub(crate) mod slow_clock;
 
 use std::env;
+use std::ffi::OsStr;
 use std::io::Write;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::child::Job;
 use crate::contenders::ContenderId;
+use crate::effort::Effort;
 use crate::failure::{Failure, Result};
-use crate::trial::{Case, Effort, case};
-use crate::{progress, scenario, targets};
+use crate::scenario::Scenario;
+use crate::{child, progress, targets};
+
+/// The scenario that is counted for `churn`, in which the number of clones depends on the scheduler.
+pub(crate) const VISITS: &str = "visits";
 
 /// The argument that selects the [`forms`], in place of a scenario.
 const FORMS: &str = "forms";
@@ -31,7 +35,7 @@ pub(crate) const TABLES: [&str; 3] = [FORMS, HOP, CROWDS];
 const LEGEND: &str = "\
 Instructions of all threads for one message, round trip or visit, without those of the kernel. Valgrind
 runs one thread at a time, so a thread that waits spends all of its polls: in ping-pong and idle-wakeup,
-these are most of the count. latency-under-load, ping-pong-parked and the visits of a shared sender have
+these are most of the count. The latencies at a rate, ping-pong-parked and churn-shared have
 no count, because theirs would depend on the time and the scheduler.";
 
 const FORMS_LEGEND: &str = "\
@@ -48,7 +52,7 @@ send, and among the newest 3 of 10,000. No count may be more than twice the firs
 with the handles of the present. A change of members or targets includes a try_recv, which applies it.";
 
 /// Counts what the names select, or everything if there are none. A name is that of a scenario, or in [`TABLES`].
-pub(crate) fn run(names: &[String], more: &[ContenderId], out: &mut impl Write) -> Result<()> {
+pub(crate) fn run(names: &[String], out: &mut impl Write) -> Result<()> {
     if let Err(error) = Command::new("valgrind").arg("--version").output() {
         return Err(Failure::Child(format!(
             "this needs valgrind (on Debian: apt install valgrind): {error}"
@@ -57,7 +61,7 @@ pub(crate) fn run(names: &[String], more: &[ContenderId], out: &mut impl Write) 
 
     let mut tables = Vec::new();
     if targets::of(names).next().is_some() {
-        tables.push(format!("{}\n\n{LEGEND}", table_of_targets(names, more)?));
+        tables.push(format!("{}\n\n{LEGEND}", table_of_targets(names)?));
     }
     if names.is_empty() || names.iter().any(|name| name == FORMS) {
         tables.push(format!("{}\n\n{FORMS_LEGEND}", table_of_forms()?));
@@ -75,25 +79,22 @@ pub(crate) fn run(names: &[String], more: &[ContenderId], out: &mut impl Write) 
     if failed.is_empty() { Ok(()) } else { Err(Failure::Grown(failed)) }
 }
 
-/// Counts the targets of these scenarios: for mainspring, for their peers, and for `more` peers.
-fn table_of_targets(scenarios: &[String], more: &[ContenderId]) -> Result<String> {
-    let (mut rows, rivals) = (Vec::new(), targets::RIVALS.map(|forms| forms[0]));
-    for (target, peers) in targets::of(scenarios) {
-        let counted = match target.scenario {
-            "latency-under-load" | "ping-pong-parked" => continue,
-            "churn" if target.setting == "sharing" => continue,
-            // The number of visits beside a stream depends on the scheduler.
-            "churn" => case("visits"),
-            _ => target,
-        };
-        progress::print_line(target.label());
-        let ours = count(counted, ContenderId::Mainspring)?;
-        let more = if peers.is_empty() && more.is_empty() { &rivals } else { more };
-        let is_wanted = |id: &_| more.contains(id) || targets::names(peers, *id);
-        for peer in scenario::Scenario::named(counted.scenario).contenders().filter(is_wanted) {
-            let theirs = count(counted, peer)?;
+/// Counts the targets of these scenarios, for mainspring and for their peers.
+fn table_of_targets(names: &[String]) -> Result<String> {
+    let mut rows = Vec::new();
+    for (name, wanted) in targets::of(names) {
+        let scenario = Scenario::named(match name {
+            "ping-pong-parked" | "churn-shared" => continue,
+            _ if name.contains("-at-") => continue,
+            "churn" => VISITS,
+            _ => name,
+        });
+        progress::print_line(name);
+        let ours = count(scenario, ContenderId::Mainspring)?;
+        for peer in scenario.peers().filter(|&id| wanted.is_empty() || targets::names(wanted, id)) {
+            let theirs = count(scenario, peer)?;
             let [ours, theirs, ratio] = [ours, theirs, theirs / ours].map(gauge::digits);
-            rows.push([target.label(), peer.name().into(), ours, theirs, ratio]);
+            rows.push([name.into(), peer.name().into(), ours, theirs, ratio]);
         }
     }
     Ok(gauge::markdown(["target", "peer", "ours", "the peer's", "ratio"], rows))
@@ -139,46 +140,20 @@ fn table_of_hop() -> Result<String> {
 }
 
 /// The instructions for one message.
-fn count(case: Case, id: ContenderId) -> Result<f64> {
-    let mut trial = case.trial(Effort::default());
-    trial.load.spin_up = Duration::ZERO;
-    let short = (trial.load.messages / 20).max(32);
-    let total = |messages| instructions(&Job::new(&trial, id, vec![messages]));
-    let sent = |messages| {
-        let messages = id.shorten(messages);
-        messages + if case.per.starts_with("trip") { scenario::warm_up(messages) } else { 0 }
-    };
-    Ok((total(2 * short)? - total(short)?) / (sent(2 * short) - sent(short)) as f64)
+fn count(scenario: &Scenario, id: ContenderId) -> Result<f64> {
+    let short = (scenario.load(Effort::default()).messages / 20).max(32);
+    let total =
+        |messages| instructions_of(&child::arguments(scenario, id, Duration::ZERO, &[messages]));
+    Ok((total(2 * short)? - total(short)?) / short as f64)
 }
 
-fn instructions(job: &Job) -> Result<f64> {
-    total(&job.spawn(callgrind()?)?.stderr)
-}
-
-fn instructions_of(arguments: &[&str]) -> Result<f64> {
-    let output = callgrind()?.args(arguments).output()?;
-    let log = String::from_utf8_lossy(&output.stderr);
-    if !output.status.success() {
-        return Err(Failure::Child(format!(
-            "{}: the child ended with {}\n{log}",
-            arguments.join(" "),
-            output.status
-        )));
-    }
-    total(&log)
-}
-
-/// This program, run by callgrind.
-fn callgrind() -> Result<Command> {
+/// Runs this program in callgrind, and returns its instructions.
+fn instructions_of(arguments: &[impl AsRef<OsStr>]) -> Result<f64> {
     let mut command = Command::new("valgrind");
     // Without fair scheduling, a thread that yields can keep running.
     command.args(["--tool=callgrind", "--callgrind-out-file=/dev/null", "--fair-sched=yes"]);
-    command.arg(env::current_exe()?);
-    Ok(command)
-}
-
-/// The instructions that a log of callgrind reports.
-fn total(log: &str) -> Result<f64> {
+    let log = child::output(command.arg(env::current_exe()?).args(arguments))?.stderr;
+    let log = String::from_utf8_lossy(&log);
     let total = log.lines().find_map(|line| line.split_once("Collected :")?.1.trim().parse().ok());
     total.ok_or_else(|| Failure::Child(format!("callgrind has reported no total:\n{log}")))
 }

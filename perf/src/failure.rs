@@ -20,8 +20,6 @@ pub(crate) enum Failure {
     Grown(Vec<String>),
     /// A thread panicked. Its message is on stderr.
     Died,
-    /// The user or the system has interrupted the program.
-    Interrupted,
     /// A file, a socket or the standard output has failed.
     Io(io::Error),
     /// A child process could not be started, or has failed.
@@ -62,7 +60,6 @@ impl fmt::Display for Failure {
                 calls.iter().try_for_each(|call| write!(f, "\n  {call}"))
             }
             Self::Died => write!(f, "a thread panicked"),
-            Self::Interrupted => write!(f, "interrupted"),
             Self::Io(error) => write!(f, "{error}"),
             Self::Child(why) => write!(f, "{why}"),
             Self::Thread(error) => write!(f, "no thread: {error}"),

@@ -5,16 +5,17 @@ use std::io::Write;
 use std::thread::{self, yield_now};
 use std::time::{Duration, Instant};
 
-use gauge::{Better, Measure, Probe, Sample, Tally};
+use gauge::{Better, Measure, Probe, Sample};
 use mainspring::{Arena, Engine, Frame};
 use nexus_logbuf::queue::{mpsc, spsc};
 
+use crate::effort::Effort;
 use crate::failure::{Failure, Result};
 use crate::versions;
 
 const METHOD: &str = "Senders copy each message once, and the receiver reads every 32nd byte. A channel holds 1,024 \
-    messages, and a ring of bytes about as many. For the latency, one thread sends 8 bytes each microsecond for 30 ms, \
-    and both ends spin. A latency lasts from when a message is due until it is received.";
+    messages of each sender, and a ring of bytes about as many. For the latency, one thread sends 8 bytes each \
+    microsecond for 30 ms, and both ends spin. A latency lasts from when a message is due until it is received.";
 
 const CAPACITY: usize = 1024;
 
@@ -51,15 +52,15 @@ const CONTENDERS: [Contender; 3] =
 const LATENCY: &str = "median latency at 1 million messages a second, spinning, ns";
 const LATENCY_MESSAGES: u32 = 30_000;
 
-pub(crate) fn run(rounds: usize, out: &mut impl Write) -> Result<()> {
-    let mut tally = Tally::new("bytes", METHOD.into())?;
+pub(crate) fn run(effort: Effort, out: &mut impl Write) -> Result<()> {
+    let mut tally = effort.tally("bytes", METHOD)?;
     for peer in ["nexus-logbuf", "crossbeam-channel", "rtrb"] {
         tally.version(peer, versions::of(peer));
     }
     let sums = STREAMS.each_ref().map(|it| it.senders * it.each().map(read).sum::<u64>());
 
     let mut probe = Probe::default();
-    while let Some(round) = tally.next_round(rounds) {
+    while let Some(round) = tally.next_round(effort.rounds()) {
         for (stream, sent) in STREAMS.iter().zip(sums) {
             for (name, run) in gauge::in_turn(round, CONTENDERS.len()).map(|at| CONTENDERS[at]) {
                 let (nanos, line_ns) = probe.around(|| stream.time(run, sent));
@@ -122,7 +123,7 @@ fn frames(stream: &Stream) -> u64 {
 }
 
 fn vectors(stream: &Stream) -> u64 {
-    let (tx, rx) = crossbeam_channel::bounded(CAPACITY);
+    let (tx, rx) = crossbeam_channel::bounded(stream.senders as usize * CAPACITY);
     thread::scope(|scope| {
         for tx in vec![tx; stream.senders as usize] {
             scope.spawn(move || stream.each().try_for_each(|bytes| tx.send(bytes.to_vec())));

@@ -1,31 +1,26 @@
 //! `cargo perf` compares the speed of mainspring with that of other crates.
 //!
 //! ```text
-//!  cli ─▶ suite ─▶ trial ─▶ scenario × contender × message
-//!                    │
-//!                    ▼
-//!                 results ─▶ tables on stdout, JSON, or a report
+//!  cli ─▶ trial ─▶ scenario × contender
+//!           └─▶ the crate `gauge` ─▶ a table on stdout, and the manual
 //! ```
 //!
 //! A *contender* is mainspring or a *peer*, which is any other crate or a construction from other
-//! crates. A *trial* runs the contenders of one form of one scenario in turn, round by round. Some
-//! scenarios have *settings*: the same stream alone, and beside a disturbance.
+//! crates. A *trial* runs the contenders of one scenario in turn, round by round.
 //!
 //! Compare only the ratios within one run of this program, never the figures of different runs. A
-//! virtual machine moves its cores, so the crate `gauge` sorts the rounds into near and far.
+//! virtual machine moves its cores, so `gauge` sorts the rounds into near and far.
 //!
 //! Reading order:
 //!
 //! 1. [`scenario`] and [`contenders`]: what is measured. [`message`] and [`load`] are what they send.
-//! 2. [`thread_group`] and [`task_group`]: the threads or tasks of one run, and its duration.
-//! 3. [`results`] and [`trial`]: the figures of a trial, and its rounds. [`versions`]: of the peers.
-//! 4. [`suite`], [`progress`] and [`failure`]: all trials.
-//! 5. [`targets`]: the wanted speeds. [`ablation`] and [`count`] explain them, with a [`child`].
-//! 6. [`mod@format`], [`tables`] and [`report`]: the output. [`cli`]: the options.
-//! 7. The parts of the manual: [`engine`], [`latency`], [`hot`], [`mod@node`], [`feed`],
-//!    [`idle_nodes`], [`supervise`], [`route`], and [`membership`], whose clusters are simulated.
-//! 8. Two limits: many [`cores`], and `busy` ones. The latter needs the `affinity` of Linux.
-//! 9. `chat`: a whole server with thousands of sockets, on Linux.
+//! 2. [`thread_group`] and [`task_group`]: the threads or tasks of one run, and its duration or [`failure`].
+//! 3. [`trial`] and [`effort`]: the rounds. [`versions`]: of the peers. [`cli`] and [`progress`]: the terminal.
+//! 4. [`targets`]: the wanted speeds. [`ablation`] and [`count`] explain them, with a [`child`].
+//! 5. The parts of the manual: [`engine`], [`hot`], [`mod@node`], [`feed`], [`idle_nodes`], [`supervise`],
+//!    [`route`], and [`membership`], whose clusters are simulated.
+//! 6. Two limits: many [`cores`], and `busy` ones. The latter needs the `affinity` of Linux.
+//! 7. `chat`: a whole server with a thousand sockets, on Linux.
 
 mod ablation;
 #[cfg(target_os = "linux")]
@@ -39,25 +34,20 @@ mod cli;
 mod contenders;
 mod cores;
 mod count;
+mod effort;
 mod engine;
 mod failure;
 mod feed;
-mod format;
 mod hot;
 mod idle_nodes;
-mod latency;
 mod load;
 mod membership;
 mod message;
 mod node;
 mod progress;
-mod report;
-mod results;
 mod route;
 mod scenario;
-mod suite;
 mod supervise;
-mod tables;
 mod targets;
 mod task_group;
 mod thread_group;
@@ -65,19 +55,15 @@ mod trial;
 mod versions;
 
 use std::io::{self, ErrorKind, Write};
-use std::process::ExitCode;
+use std::process::{self, ExitCode};
 use std::time::Duration;
 
 use clap::Parser;
 
-use crate::cli::{AllArgs, Cli, Command, RunArgs};
+use crate::cli::{Cli, Command};
+use crate::contenders::ContenderId;
+use crate::effort::Effort;
 use crate::failure::{Failure, Result};
-use crate::results::Document;
-use crate::suite::Interrupt;
-use crate::trial::Trial;
-
-/// The time for the trials of `cargo perf all` without `--full`. The builds and the ablation come on top.
-const LIMIT: Duration = Duration::from_secs(11 * 60);
 
 fn main() -> ExitCode {
     match run(Cli::parse(), &mut io::stdout()) {
@@ -91,139 +77,113 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
-    let Some(command) = command else { return run_trials(&args.trials(), &args.run, out) };
+fn run(Cli { command, selection, effort }: Cli, out: &mut impl Write) -> Result<()> {
+    let Some(command) = command else {
+        let tally = effort.tally("scenarios", trial::METHOD)?;
+        return Ok(trial::measure(&selection.trials(), effort, tally)?.finish(out)?);
+    };
     match command {
-        Command::List => tables::list(out)?,
-        Command::Targets { scenario, run } => {
-            run_trials(&targets::trials(&scenario, run.effort), &run, out)?;
+        Command::List => list(out)?,
+        Command::Targets { scenario } => targets::run(&scenario, effort, out)?,
+        Command::Ablation { mechanism } => ablation::run(&mechanism, effort, out)?,
+        Command::Count { scenario } => count::run(&scenario, out)?,
+        Command::Against { args } => {
+            process::exit(cargo().arg("perf-against").args(args).status()?.code().unwrap_or(1))
         }
-        Command::Ablation { mechanism, run } => print(&run, out, |document| {
-            ablation::run(&mechanism, run.effort, &Interrupt::default(), document)
-        })?,
-        Command::Count { scenario, against } => {
-            count::run(&scenario, &against.into_iter().flatten().collect::<Vec<_>>(), out)?;
+        Command::Engine => engine::run("engine", engine::ENGINE, effort, out)?,
+        Command::Ordered => engine::run("ordered", engine::ORDERED, effort, out)?,
+        Command::Latency => engine::run_latency(effort, out)?,
+        Command::Bytes => hot::run(effort, out)?,
+        #[cfg(target_os = "linux")]
+        Command::Busy => busy::compare_channels(effort, out)?,
+        #[cfg(target_os = "linux")]
+        Command::BusyCalls => busy::measure_calls(effort, out)?,
+        #[cfg(target_os = "linux")]
+        Command::ChatServer => chat::run(effort, out)?,
+        Command::Cores => cores::run(effort, out)?,
+        Command::Journal => run_apart("journal", &[], "gcc", effort)?,
+        Command::Exchange => run_apart("exchange", &[], "gcc", effort)?,
+        Command::Node => {
+            let time = Duration::from_millis(effort.choose(150, 5));
+            node::run(effort.rounds(), time, &[], |peer| versions::of(peer).map(Into::into), out)?;
         }
-        Command::Child { job } => child::serve(&job)?,
+        Command::Brokers => run_apart("brokers", &[], "nats-server", effort)?,
+        Command::Services => {
+            let only = ["--bin=services", "--no-default-features", "--features=nats"];
+            run_apart("brokers", &only, "nats-server", effort)?;
+        }
+        Command::Feed => feed::run(effort.rounds(), out)?,
+        Command::Distance => node::run_distance(out)?,
+        Command::Topics => node::run_topics(out)?,
+        Command::IdleNodes { binary } => idle_nodes::run(&binary, out)?,
+        Command::Membership => membership::run(effort.rounds(), out)?,
+        Command::Supervise => supervise::run(effort.rounds(), out)?,
+        Command::Sp => run_apart("sp", &[], "libzmq3-dev libnng-dev libnanomsg-dev", effort)?,
+        Command::Objects => run_apart("objects", &[], "libssl-dev", effort)?,
+        Command::C => run_apart("c", &[], "libzmq3-dev", effort)?,
+        Command::Route { binary } => route::run(&binary, effort, out)?,
+        Command::Child(job) => child::serve(&job, out)?,
         Command::Form { name, messages } => count::forms::run(&name, messages)?,
         Command::Trips { trips, bare } => {
             count::slow_clock::start()?;
             node::run_trips(trips, bare)?;
         }
         Command::Crowd { scene, column } => count::crowds::run(&scene, column)?,
-        Command::All(all) => run_all(&all, out)?,
-        Command::Report(args) => {
-            let document = args.document();
-            writeln!(out, "{}", args.output.open().write(&document)?.display())?;
-        }
-        Command::Engine(effort) => engine::run(effort, out)?,
-        Command::Ordered(effort) => engine::run_ordered(effort, out)?,
-        Command::Mechanisms(effort) => ablation::run_for_manual(effort, out)?,
-        Command::Latency(effort) => latency::run(effort, out)?,
-        Command::Bytes { rounds } => hot::run(rounds as usize, out)?,
-        #[cfg(target_os = "linux")]
-        Command::Busy(args) => busy::run(&args, out)?,
-        #[cfg(target_os = "linux")]
-        Command::ChatServer(args) => chat::run(&args, out)?,
         #[cfg(target_os = "linux")]
         Command::ChatChild { library } => chat::server::run(library, out)?,
-        Command::Cores(args) => cores::run(&args, out)?,
-        Command::Route(args) => route::run(&args, out)?,
-        Command::Membership(args) => membership::run(args.seeds, out)?,
-        Command::Node(args) if args.distance => node::run_distance(out)?,
-        Command::Node(args) if args.topics => node::run_topics(out)?,
-        Command::Node(args) => {
-            let time = Duration::from_millis(args.millis);
-            node::run(
-                args.rounds as usize,
-                time,
-                &[],
-                |peer| versions::of(peer).map(Into::into),
-                out,
-            )?;
-        }
-        Command::IdleNodes { binary } => idle_nodes::run(&binary, out)?,
-        Command::Feed { rounds } => feed::run(rounds as usize, out)?,
         Command::FeedNeighbour { seed } => feed::run_neighbour(&seed)?,
-        Command::Supervise(args) => supervise::run(&args, out)?,
-        Command::Sp(args) => run_apart(
-            "sp",
-            &[args.rounds.into(), args.millis],
-            "libzmq3-dev libnng-dev libnanomsg-dev",
-        )?,
-        Command::C { rounds } => run_apart("c", &[rounds.into()], "libzmq3-dev")?,
-        Command::Journal { rounds, busy } => {
-            run_apart("journal", &[rounds.into(), busy.into()], "gcc")?;
-        }
-        Command::Exchange { rounds } => run_apart("exchange", &[rounds.into()], "gcc")?,
-        Command::Against { args } => run_against(&args)?,
-        Command::Objects { rounds } => run_apart("objects", &[rounds.into()], "libssl-dev")?,
     }
     Ok(())
 }
 
+/// Prints the scenarios with their peers, and then all contenders.
+fn list(out: &mut impl Write) -> io::Result<()> {
+    for scenario in scenario::ALL {
+        writeln!(out, "{:22}{}", scenario.name, scenario.about)?;
+        let peers = Vec::from_iter(scenario.peers().map(ContenderId::name));
+        if !peers.is_empty() {
+            writeln!(out, "{:22}- with {}", "", peers.join(", "))?;
+        }
+    }
+    writeln!(out)?;
+    ContenderId::ALL.iter().try_for_each(|id| writeln!(out, "{:22}{}", id.name(), id.about()))
+}
+
 /// Builds and runs another package of this workspace. Its peers are heavy to build, or need `packages` of the system.
-fn run_apart(folder: &str, args: &[u64], packages: &str) -> Result<()> {
-    let status = std::process::Command::new(env!("CARGO"))
-        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
-        .args(["run", "--release", "--target-dir=target/peers"])
+fn run_apart(folder: &str, options: &[&str], packages: &str, effort: Effort) -> Result<()> {
+    let status = cargo()
+        .args(["run", effort.choose("--release", "--profile=dev"), "--target-dir=target"])
         .arg(format!("--manifest-path=perf/{folder}/Cargo.toml"))
-        .args(args.iter().map(u64::to_string))
+        .args(options)
+        .arg(effort.rounds().to_string())
         .status()?;
     let hint = format!("perf/{folder} failed; on Debian it needs {packages}");
     if status.success() { Ok(()) } else { Err(Failure::Child(hint)) }
 }
 
-/// Runs the package `against`, and exits with its status.
-fn run_against(args: &[String]) -> Result<()> {
-    let status = std::process::Command::new(env!("CARGO"))
-        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
-        .arg("perf-against")
-        .args(args)
-        .status()?;
-    std::process::exit(status.code().unwrap_or(1))
+/// Cargo, at the top of the repository.
+fn cargo() -> process::Command {
+    let mut cargo = process::Command::new(env!("CARGO"));
+    cargo.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
+    cargo
 }
 
-fn run_trials(trials: &[Trial], args: &RunArgs, out: &mut impl Write) -> Result<()> {
-    print(args, out, |document| {
-        document.planned = trials.len();
-        suite::run(trials, None, &Interrupt::default(), |comparison| {
-            document.push(comparison);
-            Ok(())
-        })
-    })
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Measures, and prints the results. After a failure, it prints the results before it.
-fn print(
-    args: &RunArgs,
-    out: &mut impl Write,
-    measure: impl FnOnce(&mut Document) -> Result<()>,
-) -> Result<()> {
-    let mut document = Document::new(cli::command(), args.effort.quick);
-    let result = document.record(measure);
-    if args.json {
-        writeln!(out, "{}", serde_json::to_string_pretty(&document).map_err(io::Error::from)?)?;
-    } else {
-        tables::print(&document, out)?;
+    #[test]
+    fn a_table_or_a_target_uses_each_scenario_and_each_of_its_peers() {
+        let tables = [engine::ENGINE, engine::ORDERED].concat();
+        let mut trials = Vec::from_iter(tables.iter().map(|it| trial::Trial::new(it.0, it.1)));
+        trials.extend(engine::latency_trials().into_iter().chain(targets::trials(&[])));
+
+        for scenario in scenario::ALL.iter().filter(|it| it.name != count::VISITS) {
+            let uses = trials.iter().filter(|it| it.scenario.name == scenario.name);
+            let peers = Vec::from_iter(uses.flat_map(|it| it.peers.clone()));
+            let is_ablated = ablation::MECHANISMS.iter().any(|it| it.1.contains(&scenario.name));
+            assert!(is_ablated || !peers.is_empty(), "{}", scenario.name);
+            assert_eq!(scenario.peers().find(|id| !peers.contains(id)), None, "{}", scenario.name);
+        }
     }
-    result
-}
-
-/// Runs all trials and writes the report. The results are saved after each trial. So a failure or
-/// an interrupt leaves a report of the trials before it.
-fn run_all(all: &AllArgs, out: &mut impl Write) -> Result<()> {
-    let (trials, folder, interrupt) = (all.trials(), all.output.open(), Interrupt::listen()?);
-    let mut document = Document::new(all.command(), all.effort.quick);
-    document.planned = trials.len();
-    let result = document.record(|document| {
-        suite::run(&trials, (!all.full).then_some(LIMIT), &interrupt, |comparison| {
-            document.push(comparison);
-            Ok(folder.save(document)?)
-        })?;
-        ablation::run(&[], all.effort, &interrupt, document)
-    });
-    writeln!(out, "{}", folder.write(&document)?.display())?;
-    tables::verdicts(&document, out)?;
-    result
 }

@@ -56,7 +56,7 @@ const ROWS: &[Row] = rows! {
 };
 
 /// Runs all scenarios, with one round for each seed, and prints the table.
-pub(crate) fn run(seeds: u32, out: &mut impl Write) -> io::Result<()> {
+pub(crate) fn run(seeds: usize, out: &mut impl Write) -> io::Result<()> {
     const PEER: &str = "foca";
     let method = format!(
         "Both run in a simulator, with a seed for each round. Simulated figures are means, in virtual time; a wait \
@@ -69,7 +69,7 @@ pub(crate) fn run(seeds: u32, out: &mut impl Write) -> io::Result<()> {
     let mut sums = [[0.0; 2]; ROWS.len()];
     let mut bytes = [0.0; 2];
     let mut done = 0.0;
-    while let Some(round) = tally.next_round(seeds as usize) {
+    while let Some(round) = tally.next_round(seeds) {
         let seed = round as u64 + 1;
         for (row, [ours, theirs]) in ROWS.iter().zip(&mut sums) {
             *ours += (row.mainspring)(seed);

@@ -1,70 +1,46 @@
 //! `cargo perf route`: the CPU time of `mainspring route` beside mawk's. `perf/route.sh` does each run.
 
 use std::io::Write;
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::path::Path;
+use std::process::Command;
 
-use clap::value_parser;
-use gauge::{Better, Measure, Probe, Sample, Tally};
+use gauge::{Better, Measure, Probe, Sample};
 
+use crate::child;
+use crate::effort::Effort;
 use crate::failure::{Failure, Result};
-
-/// Arguments of `cargo perf route`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    /// The folder for the logs and the outputs. Its folders `in` and `out` are overwritten.
-    dir: PathBuf,
-    /// The size of the logs.
-    #[arg(long, value_name = "N", default_value_t = 40, value_parser = value_parser!(u32).range(1..=100_000))]
-    megabytes: u32,
-    /// How often each program has its turn.
-    #[arg(long, value_name = "N", default_value_t = 21, value_parser = value_parser!(u32).range(1..=1000))]
-    rounds: u32,
-}
 
 /// The number of output files, and their format.
 const CASES: [(&str, &str); 3] = [("8", "plain"), ("8", "tsv"), ("1000", "tsv")];
-/// The name of each contender in the table, and in the script.
-const CONTENDERS: [(&str, &str); 2] = [("mainspring", "route"), ("mawk", "peer")];
+const CONTENDERS: [&str; 2] = ["mainspring", "mawk"];
 
-pub(crate) fn run(args: &Args, out: &mut impl Write) -> Result<()> {
-    args.script("make", &[&args.megabytes.to_string()])?;
+pub(crate) fn run(binary: &Path, effort: Effort, out: &mut impl Write) -> Result<()> {
+    let script = |arguments: &[&str]| {
+        let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/route.sh"));
+        let printed = child::output(command.arg(binary).args(arguments));
+        let printed = printed.map_err(|failure| failure.of("perf/route.sh, which needs mawk"))?;
+        Ok::<_, Failure>(String::from_utf8_lossy(&printed.stdout).into_owned())
+    };
+    let megabytes = effort.choose("25", "1");
+    script(&["make", megabytes])?;
     let method = format!(
-        "Seconds of CPU, user and system, to split {} MB of access logs in 300 files by their first word.",
-        args.megabytes
+        "Seconds of CPU, user and system, to split {megabytes} MB of access logs in 300 files by their first word."
     );
-    let mut tally = Tally::new("route", method)?;
+    let mut tally = effort.tally("route", method)?;
     tally.version("mawk", gauge::package_version("mawk"));
 
     let mut probe = Probe::default();
-    while let Some(round) = tally.next_round(args.rounds as usize) {
+    while let Some(round) = tally.next_round(effort.rounds()) {
         for (files, format) in CASES {
-            let measure =
-                Measure { what: &format!("into {files} files, `{format}`"), better: Better::Less };
-            for (name, program) in gauge::in_turn(round, CONTENDERS.len()).map(|at| CONTENDERS[at])
-            {
-                let (printed, line_ns) =
-                    probe.around(|| args.script("once", &[program, files, format]));
-                let value = printed?.trim().parse();
-                let value = value
-                    .map_err(|_| Failure::Child("perf/route.sh has printed no time".into()))?;
-                tally.add(measure, name, Sample { value, line_ns: Some(line_ns) });
+            let what = &format!("into {files} files, `{format}`");
+            for name in gauge::in_turn(round, CONTENDERS.len()).map(|at| CONTENDERS[at]) {
+                let (printed, line_ns) = probe.around(|| script(&[name, files, format]));
+                let no_time = |_| Failure::Child("perf/route.sh has printed no time".into());
+                let value = printed?.trim().parse().map_err(no_time)?;
+                let sample = Sample { value, line_ns: Some(line_ns) };
+                tally.add(Measure { what, better: Better::Less }, name, sample);
             }
         }
     }
     Ok(tally.finish(out)?)
-}
-
-impl Args {
-    /// Runs the script, and returns what it has printed.
-    fn script(&self, verb: &str, more: &[&str]) -> Result<String> {
-        let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/route.sh"));
-        let output =
-            command.arg(verb).arg(&self.dir).args(more).stderr(Stdio::inherit()).output()?;
-        if !output.status.success() {
-            let needs = "it needs mawk, and `cargo build --release --features cli`";
-            return Err(Failure::Child(format!("perf/route.sh {verb} failed; {needs}")));
-        }
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-    }
 }

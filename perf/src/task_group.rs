@@ -13,10 +13,9 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use async_executor::Executor;
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Barrier;
-use tokio::task::yield_now;
+use tokio::task::{JoinHandle, yield_now};
 
 use crate::failure::{Failure, Result};
 use crate::thread_group::{TimedResult, sum_up};
@@ -28,43 +27,10 @@ pub(crate) enum RuntimeKind {
     TwoWorkers,
     /// tokio's runtime for the current thread.
     OneThread,
-    /// smol's executor on two threads.
-    Smol,
 }
 
 /// Boxed: a runtime's code for a task is large, and would be compiled for each scenario and contender.
 type Task<R> = Pin<Box<dyn Future<Output = TimedResult<R>> + Send>>;
-
-enum Runtime {
-    Tokio(tokio::runtime::Runtime),
-    Smol(Executor<'static>),
-}
-
-impl Runtime {
-    /// Spawns a task. Returns a future for its result.
-    fn spawn<R: Send + 'static>(&self, task: Task<R>) -> Task<R> {
-        match self {
-            Self::Tokio(runtime) => {
-                let handle = runtime.spawn(task);
-                Box::pin(async { handle.await.unwrap_or(Err(Failure::Died)) })
-            }
-            Self::Smol(executor) => Box::pin(executor.spawn(task)),
-        }
-    }
-
-    /// Runs the tasks until `main` has ended.
-    fn block_on(&self, main: impl Future<Output = ()>) {
-        match self {
-            Self::Tokio(runtime) => runtime.block_on(main),
-            Self::Smol(executor) => thread::scope(|scope| {
-                // The second thread ends with the sender.
-                let (_running, ended) = async_channel::bounded::<()>(1);
-                scope.spawn(move || pollster::block_on(executor.run(ended.recv())).ok());
-                pollster::block_on(executor.run(main));
-            }),
-        }
-    }
-}
 
 /// Lets all tasks start at the same time.
 #[derive(Debug)]
@@ -91,7 +57,7 @@ impl TaskBarrier {
 pub(crate) struct TaskGroup<R> {
     runtime: Runtime,
     start: Arc<TaskBarrier>,
-    tasks: Vec<Task<R>>,
+    tasks: Vec<JoinHandle<TimedResult<R>>>,
 }
 
 impl<R: Send + 'static> TaskGroup<R> {
@@ -99,11 +65,8 @@ impl<R: Send + 'static> TaskGroup<R> {
     /// for `spin_up`.
     pub(crate) fn new(size: usize, spin_up: Duration, runtime_kind: RuntimeKind) -> Result<Self> {
         let runtime = match runtime_kind {
-            RuntimeKind::TwoWorkers => {
-                Builder::new_multi_thread().worker_threads(2).build().map(Runtime::Tokio)
-            }
-            RuntimeKind::OneThread => Builder::new_current_thread().build().map(Runtime::Tokio),
-            RuntimeKind::Smol => Ok(Runtime::Smol(Executor::new())),
+            RuntimeKind::TwoWorkers => Builder::new_multi_thread().worker_threads(2).build(),
+            RuntimeKind::OneThread => Builder::new_current_thread().build(),
         };
         let start = TaskBarrier { all_there: Barrier::new(size), spin_up, at: OnceLock::new() };
         let runtime = runtime.map_err(Failure::Thread)?;
@@ -115,7 +78,8 @@ impl<R: Send + 'static> TaskGroup<R> {
     where
         F: Future<Output = TimedResult<R>> + Send + 'static,
     {
-        self.tasks.push(self.runtime.spawn(Box::pin(work(self.start.clone()))));
+        let task: Task<R> = Box::pin(work(self.start.clone()));
+        self.tasks.push(self.runtime.spawn(task));
     }
 
     /// Waits for all tasks. Returns the time from the first start to the last end, and the results.
@@ -126,7 +90,7 @@ impl<R: Send + 'static> TaskGroup<R> {
             runtime.block_on(async {
                 for task in tasks {
                     // If the receiver has gone, the run has already failed for another reason.
-                    drop(result_sender.send(task.await));
+                    drop(result_sender.send(task.await.unwrap_or(Err(Failure::Died))));
                 }
             });
         };
@@ -152,8 +116,7 @@ mod tests {
     use super::*;
     use crate::thread_group::Timed;
 
-    const PLACES: [RuntimeKind; 3] =
-        [RuntimeKind::TwoWorkers, RuntimeKind::OneThread, RuntimeKind::Smol];
+    const PLACES: [RuntimeKind; 2] = [RuntimeKind::TwoWorkers, RuntimeKind::OneThread];
 
     #[test]
     fn a_run_has_the_result_of_each_task() {

@@ -11,6 +11,7 @@ mod prices;
 mod report;
 mod rounds;
 mod side;
+mod source;
 mod verdict;
 
 use std::io::{self, Write};
@@ -20,11 +21,11 @@ use std::time::Duration;
 
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
-use gauge::Source;
 #[cfg(target_os = "linux")]
 use scenarios::ROWS;
 
 use crate::side::Side;
+use crate::source::Source;
 use crate::verdict::Row;
 
 #[cfg(not(target_os = "linux"))]

@@ -7,27 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs, io};
 
-use gauge::{Program, Source, output_of};
 use tempfile::TempDir;
 
-const LAYOUTS: usize = 16;
+use crate::source::{Source, output_of};
 
-/// The scenarios are a library, so that a further layout compiles only this `main`.
-const SCENARIOS: Program<'_> = Program {
-    name: "against",
-    features: &["journal", "tokio"],
-    manifest: concat!(
-        concat!("gauge = { path = '", env!("CARGO_MANIFEST_DIR"), "/../gauge' }\n"),
-        "rustix = { version = '1.1', default-features = false, features = ['std', 'thread'] }\n",
-        "serde = { version = '1', features = ['derive'] }\n",
-        "tokio = { version = '1', default-features = false, features = ['rt-multi-thread'] }\n",
-        "[lib]\n",
-        "name = 'scenarios'\n",
-        concat!("path = '", env!("CARGO_MANIFEST_DIR"), "/src/scenarios/lib.rs'\n"),
-    ),
-    main: "fn main() { scenarios::main() }",
-    profile: "release",
-};
+const LAYOUTS: usize = 16;
 
 pub(crate) struct Side {
     /// Has one program for each layout, and the journals of the runs.
@@ -41,7 +25,7 @@ impl Side {
         let own = env::current_exe()?;
         let side = Self { folder: tempfile::tempdir_in(own.parent().unwrap_or(Path::new(".")))? };
         for layout in 0..LAYOUTS {
-            let program = source.build(&SCENARIOS, Some(layout)).map_err(|error| {
+            let program = source.build(layout).map_err(|error| {
                 io::Error::other(format!("cannot build with {}: {error}", source.name()))
             })?;
             fs::copy(program, side.program(layout))?;

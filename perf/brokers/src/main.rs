@@ -1,4 +1,4 @@
-//! `cargo perf-brokers`: mainspring's nodes beside NATS and zenoh, on the loopback interface. The
+//! `cargo perf brokers`: mainspring's nodes beside NATS and zenoh, on the loopback interface. The
 //! first argument is how many rounds, 31 by default.
 
 #[cfg(feature = "nats")]

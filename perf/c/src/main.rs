@@ -44,7 +44,7 @@ const CASES: [(&str, &[Contender]); 2] = [
 
 fn main() -> Result<(), Box<dyn Error>> {
     let rounds = std::env::args().nth(1).map_or(Ok(15), |rounds| rounds.parse());
-    let rounds = rounds.ok().filter(|rounds| *rounds > 0).ok_or("usage: cargo perf c [ROUNDS]")?;
+    let rounds = rounds.ok().filter(|rounds| *rounds > 0).ok_or("usage: c [ROUNDS]")?;
     let mut tally = Tally::new("c", METHOD.into())?;
     tally.version("libzmq", gauge::package_version("libzmq5"));
     let mut probe = Probe::default();

@@ -116,7 +116,7 @@ fn main() -> Result {
     let rounds = match std::env::args().nth(1).map(|it| it.parse()) {
         None => 15,
         Some(Ok(rounds @ 1..=1000)) => rounds,
-        _ => return Err("usage: cargo perf exchange [ROUNDS]".into()),
+        _ => return Err("usage: exchange [ROUNDS]".into()),
     };
     let disk = std::env::var_os("PERF_DISK").map_or_else(|| "target".into(), PathBuf::from);
     fs::create_dir_all(&disk)?;

@@ -1,4 +1,4 @@
-//! A figure: the median of the ratios of the rounds in one placement, and whether it is void.
+//! A figure: the median of the ratios of the rounds in one placement, and how certain it is.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,6 @@ use crate::stats::Interval;
 
 /// A figure of fewer rounds is void.
 pub const ROUNDS_MIN: usize = 9;
-/// A figure is void if the upper limit of its interval is more than this times the lower one.
-pub(crate) const WIDTH_MAX: f64 = 1.3;
 /// A smaller factor would be printed as 1.00.
 const FACTOR_MIN: f64 = 1.005;
 
@@ -119,28 +117,30 @@ impl Figure {
         }
     }
 
-    /// Whether the rounds are too few or too far apart. Without a ratio, both values are judged.
+    /// Whether the rounds in this placement are too few.
     pub fn is_void(&self) -> bool {
-        let is_wide = |interval: Interval| interval.high > WIDTH_MAX * interval.low;
-        match (self.placement, self.ratio) {
-            (Placement::Simulated | Placement::All, _) => false,
-            (Placement::Unsteady, _) => true,
-            _ if self.rounds < ROUNDS_MIN => true,
-            (_, Some(ratio)) => is_wide(ratio),
-            (_, None) => is_wide(self.ours) || is_wide(self.theirs),
+        match self.placement {
+            Placement::Simulated | Placement::All => false,
+            Placement::Unsteady => true,
+            _ => self.rounds < ROUNDS_MIN,
         }
+    }
+
+    /// Whether the interval of the ratio is too wide for one factor.
+    pub fn is_wide(&self) -> bool {
+        self.ratio.is_some_and(|ratio| ratio.is_wide())
     }
 
     /// Compares mainspring with the peer, for each table and plot. `None` without a ratio.
     ///
     /// The factor is the median of the ratios. The ratio of the medians can lie on the other side of 1, if the
     /// machine's speed changes between rounds. A row would then contradict its own values, so it is even. A figure
-    /// whose interval includes 1 is even, too, unless it is void: a wide interval does not show that two are level.
+    /// whose interval includes 1 is even, too, unless that interval is wide: it does not show that two are level.
     pub fn verdict(&self) -> Option<Verdict> {
         let Interval { low, median, high } = self.ratio?;
         let of_medians = self.better.ratio(self.ours.median, self.theirs.median);
         let includes_one = (low..=high).contains(&1.0);
-        Some(if includes_one && !self.is_void() {
+        Some(if includes_one && !self.is_wide() {
             Verdict::Even
         } else if median > FACTOR_MIN && of_medians > 1.0 {
             Verdict::Ahead(median)
@@ -149,16 +149,6 @@ impl Figure {
         } else {
             Verdict::Even
         })
-    }
-
-    /// Whether mainspring is better (▲), worse (▼) or even (=), or the figure is void (~).
-    pub fn sign(&self) -> char {
-        match self.verdict() {
-            _ if self.is_void() => '~',
-            Some(Verdict::Ahead(_)) => '▲',
-            Some(Verdict::Behind(_)) => '▼',
-            Some(Verdict::Even) | None => '=',
-        }
     }
 }
 
@@ -178,6 +168,19 @@ mod tests {
         let ours: Vec<_> = rounds.iter().map(|it| sample(it.0, it.1)).collect();
         let theirs: Vec<_> = rounds.iter().map(|it| sample(it.2, it.3)).collect();
         Figure::by_placement(&ours, &theirs, better, &Placements::find([NEAR, FAR].concat()))
+    }
+
+    impl Figure {
+        /// Whether mainspring is better (▲), worse (▼) or even (=), or the figure is void (~) or wide (?).
+        fn sign(&self) -> char {
+            match self.verdict() {
+                _ if self.is_void() => '~',
+                _ if self.is_wide() => '?',
+                Some(Verdict::Ahead(_)) => '▲',
+                Some(Verdict::Behind(_)) => '▼',
+                Some(Verdict::Even) | None => '=',
+            }
+        }
     }
 
     /// The sign of near rounds in which mainspring takes 10.
@@ -216,8 +219,8 @@ mod tests {
     }
 
     #[test]
-    fn a_figure_needs_a_narrow_interval() {
-        assert_eq!([sign(&[20.0, 25.9].repeat(9)), sign(&[20.0, 26.1].repeat(9))], ['▲', '~']);
+    fn one_factor_needs_a_narrow_interval() {
+        assert_eq!([sign(&[20.0, 25.9].repeat(9)), sign(&[20.0, 26.1].repeat(9))], ['▲', '?']);
         assert_eq!(sign(&[&[20.0; 8][..], &[900.0]].concat()), '▲');
     }
 
@@ -250,13 +253,5 @@ mod tests {
     fn unsteady_rounds_alone_give_a_void_figure() {
         let found = figures(&[(1.0, MOVED, 2.0, MOVED); 20], Better::Less);
         assert!(matches!(found[..], [figure] if figure.is_void()));
-    }
-
-    #[test]
-    fn a_zero_has_no_ratio_and_the_values_decide() {
-        let steady = figures(&[(0.0, NEAR, 800.0, NEAR); 9], Better::Less)[0];
-        assert_eq!((steady.ratio, steady.is_void()), (None, false));
-        let rounds = [(0.0, NEAR, 800.0, NEAR), (0.0, NEAR, 100.0, NEAR)].repeat(9);
-        assert!(figures(&rounds, Better::Less)[0].is_void());
     }
 }

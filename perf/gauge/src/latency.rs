@@ -1,7 +1,6 @@
 //! The latency of each contender against the offered rate, as a table and as a plot.
 //!
-//! Both show the medians of the rounds, in the placement that had the most. Void figures are shown,
-//! too: one disturbance of the machine decides the 99th percentile of a run.
+//! Both show the medians of the rounds, in the placement that had the most.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +14,8 @@ use crate::text::{digits, page_table};
 /// The offered rates, in million messages a second.
 pub const RATES: [f64; 4] = [0.1, 1.0, 5.0, 20.0];
 
-const QUANTILES: [&str; 2] = ["p50", "p99"];
+/// The quantiles of the latency.
+pub const QUANTILES: [&str; 2] = ["p50", "p99"];
 
 /// Mainspring's colour first. Readers with colour blindness can tell them apart.
 const COLOURS: [&str; 5] = ["#d55e00", "#0072b2", "#009e73", "#cc79a7", "#59636e"];

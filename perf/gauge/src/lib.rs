@@ -6,15 +6,13 @@
 //!                    └─▶ a table on stdout                └─▶ docs/*.svg
 //! ```
 //!
-//! The report of `cargo perf all` gets its [`comparison_table`] and each [`picture`] from the same code.
-//!
 //! Reading order:
 //!
 //! 1. `stats`: medians and their intervals. `machine`: its facts, and the time of a cache line.
 //! 2. `placement`: near and far cores. `figure`: the rounds of one placement, their verdict, and when they are void.
 //! 3. `record`: the stored figures of one part of the manual. `tally`: collects them.
 //! 4. `text`, `table`, `headline`, `summary`, `plot` and `latency`: the output. `manual`: where it stands.
-//! 5. `computing`: threads that keep the cores busy during a run. `source`: builds with another commit's library.
+//! 5. `computing`: threads that keep the cores busy during a run.
 
 mod computing;
 mod figure;
@@ -25,7 +23,6 @@ mod manual;
 mod placement;
 mod plot;
 mod record;
-mod source;
 mod stats;
 mod summary;
 mod table;
@@ -34,16 +31,13 @@ mod text;
 
 pub use computing::beside_computing;
 pub use figure::{Better, Figure, ROUNDS_MIN, Sample, Verdict};
-pub use headline::{HANDLES, HIGHLIGHTS, Highlight};
-pub use latency::{RATES, latency_measure};
-pub use machine::{Facts, Probe, dependency_version, facts, load, locked_version, package_version};
+pub use headline::{HIGHLIGHTS, Highlight};
+pub use latency::{QUANTILES, RATES, latency_measure};
+pub use machine::{Facts, Probe, dependency_version, locked_version, package_version};
 pub use manual::{Page, stale_pages};
 pub use placement::{Placement, Placements};
-pub use plot::picture;
 pub use record::{Comparison, Head, Record};
-pub use source::{Program, Source, output_of};
-pub use stats::{Interval, Quartiles, median};
-pub use summary::{HEADLINE, Summary};
-pub use table::comparison_table;
+pub use stats::{Interval, median};
+pub use summary::{HANDLES, HEADLINE, Summary};
 pub use tally::{Measure, Tally, in_turn};
-pub use text::{digits, in_words, markdown};
+pub use text::{digits, markdown};

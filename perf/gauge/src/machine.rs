@@ -3,7 +3,6 @@
 //! On a virtual machine, two cores can share a cache or belong to different sockets, and this
 //! changes without notice. To measure the distance, two threads write one padded word in turn.
 
-use std::fmt;
 use std::fs;
 use std::hint::spin_loop;
 use std::process::Command;
@@ -132,7 +131,7 @@ pub struct Facts {
 }
 
 /// Reads the cores, the model, the kernel and the load.
-pub fn facts() -> Facts {
+pub(crate) fn facts() -> Facts {
     let cpuinfo = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     // What follows the number names a build.
@@ -147,25 +146,8 @@ pub fn facts() -> Facts {
 
 /// The average number of runnable threads in the last minute. `None` if the system does not report
 /// it.
-pub fn load() -> Option<f64> {
+fn load() -> Option<f64> {
     fs::read_to_string("/proc/loadavg").ok()?.split_whitespace().next()?.parse().ok()
-}
-
-impl Facts {
-    /// Whether results of both can share a report.
-    pub fn is_same_machine(&self, other: &Self) -> bool {
-        (self.cores, &self.model) == (other.cores, &other.model)
-    }
-}
-
-impl fmt::Display for Facts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} cores, {}, {}, load ", self.cores, self.model, self.kernel)?;
-        match self.load {
-            Some(load) => write!(f, "{load:.2}"),
-            None => write!(f, "unknown"),
-        }
-    }
 }
 
 fn model(cpuinfo: &str) -> Option<&str> {
@@ -227,13 +209,6 @@ mod tests {
         let lock = entries.concat() + "dependencies = [\n \"a 2.0.0\",\n \"b\",\n]\n";
         assert_eq!(dependency_version(&lock, "user", "a"), Some("2.0.0"));
         assert_eq!(dependency_version(&lock, "user", "b"), Some("3.0.0"));
-    }
-
-    #[test]
-    fn facts_are_one_line() {
-        let facts =
-            Facts { cores: 2, model: "Abacus".into(), kernel: "linux 7".into(), load: Some(0.5) };
-        assert_eq!(facts.to_string(), "2 cores, Abacus, linux 7, load 0.50");
     }
 
     #[test]

@@ -5,9 +5,8 @@
 use std::path::Path;
 use std::{fs, io};
 
-use crate::headline::HANDLES;
 use crate::record::{Record, at};
-use crate::{headline, latency, plot, summary, table};
+use crate::{latency, plot, summary, table};
 
 const RECORDS: &str = "perf/measured";
 const FIGURES: &str = "perf/FIGURES.md";
@@ -69,14 +68,14 @@ pub fn stale_pages(root: &Path) -> io::Result<Vec<Page>> {
         figures.fill(part, &block)?;
     }
 
-    let latencies = Record::read(&root.join(RECORDS), "latency")?;
+    let latencies = record("latency")?;
     let block = latencies.as_ref().map_or_else(|| unmeasured("latency"), latency::block);
     figures.fill("latency", &block)?;
     let latency_plot = Page { path: LATENCY_PLOT, text: latency::svg(latencies.as_ref()) };
 
     let mut records = Vec::new();
     for part in PARTS {
-        records.extend(Record::read(&root.join(RECORDS), part)?);
+        records.extend(record(part)?);
     }
     let mut readme = Page { path: README, text: read(README)? };
     readme.fill("headline", &summary::block(summary::HEADLINE, &records))?;
@@ -84,11 +83,9 @@ pub fn stale_pages(root: &Path) -> io::Result<Vec<Page>> {
     performance.fill("journal", &summary::block(summary::JOURNAL, &records))?;
     performance.fill("nodes", &summary::block(summary::NODES, &records))?;
 
-    let engine = record("engine")?;
-    let handles = engine.as_ref().map(|engine| headline::block(HANDLES, engine));
     let mut channels = Page { path: CHANNELS, text: read(CHANNELS)? };
-    channels.fill("handles", &handles.unwrap_or_else(|| unmeasured("engine")))?;
-    let plot = Page { path: PLOT, text: plot::svg(engine.as_ref()) };
+    channels.fill("handles", &summary::block(summary::HANDLES, &records))?;
+    let plot = Page { path: PLOT, text: plot::svg(record("engine")?.as_ref()) };
 
     let is_stale = |page: &Page| !read(page.path).is_ok_and(|text| text == page.text);
     Ok([figures, performance, readme, channels, plot, latency_plot]

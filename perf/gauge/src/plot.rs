@@ -1,11 +1,11 @@
-//! The plots of the manual and of reports: a bar for each comparison and placement, from 1 on a logarithmic axis.
+//! The plot of the engine's speed: a bar for each comparison and placement, from 1 on a logarithmic axis.
 //!
 //! The plot has a background of its own. A page can be dark although the browser prefers light.
 
 use std::ops::RangeInclusive;
 
 use crate::figure::{Figure, Verdict};
-use crate::record::{Comparison, Record};
+use crate::record::Record;
 use crate::stats::Interval;
 use crate::text::{escape, in_words};
 use crate::{headline, table};
@@ -78,26 +78,14 @@ pub(crate) fn svg(engine: Option<&Record>) -> String {
             &text(20.0, 29.0, "start", INK, "perf/figures engine measures and draws this plot."),
         );
     };
-    let found = headline::found(headline::HIGHLIGHTS, engine).into_iter();
-    let renamed =
-        found.map(|(highlight, it)| Comparison { what: highlight.about.into(), ..it.clone() });
-    let machine = table::machine(&engine.head);
-    let method = format!("Messages of 8 bytes. Medians with 95 % intervals. {machine}.");
-    picture(TITLE, &Vec::from_iter(renamed), &method)
-}
-
-/// Draws the ratios of comparisons as SVG, with one line about the method below them.
-pub fn picture(title: &str, comparisons: &[Comparison], method: &str) -> String {
-    let title = escape(title);
+    let comparisons = &headline::found(engine);
     let placements = table::placements(comparisons);
     let axis =
         Axis::spanning(comparisons.iter().flat_map(|it| &it.figures).filter_map(|it| it.ratio));
-    // A report can have unsteady figures beside near and far ones.
-    let row = ROW + (BAR + 1.0) * placements.len().saturating_sub(2) as f64;
-    let bottom = TOP + row * comparisons.len() as f64;
+    let bottom = TOP + ROW * comparisons.len() as f64;
 
     let mut body = String::from("<text x=\"20\" y=\"30\" font-size=\"16\" font-weight=\"bold\">");
-    body += &format!("{title}</text>\n");
+    body += &format!("{TITLE}</text>\n");
     body += &text(axis.x(1.0) - 8.0, TOP - 8.0, "end", PALE, "← slower");
     body += &text(axis.x(1.0) + 8.0, TOP - 8.0, "start", PALE, "faster →");
     body += &axis.grid(bottom);
@@ -109,7 +97,7 @@ pub fn picture(title: &str, comparisons: &[Comparison], method: &str) -> String 
 
     for (nth, comparison) in comparisons.iter().enumerate() {
         let peer = comparison.peer.as_deref().unwrap_or_default();
-        let middle = TOP + row * (nth as f64 + 0.5);
+        let middle = TOP + ROW * (nth as f64 + 0.5);
         body += &text(20.0, middle - 2.0, "start", INK, &comparison.what);
         body += &text(20.0, middle + 12.0, "start", PALE, &format!("beside {peer}"));
         for (nth, placement) in placements.iter().enumerate() {
@@ -120,17 +108,15 @@ pub fn picture(title: &str, comparisons: &[Comparison], method: &str) -> String 
         }
     }
 
-    body += &text(20.0, bottom + 42.0, "start", PALE, method);
-    card(&title, bottom + 58.0, &body)
+    let machine = table::machine(&engine.head);
+    let method = format!("Messages of 8 bytes. Medians with 95 % intervals. {machine}.");
+    body += &text(20.0, bottom + 42.0, "start", PALE, &method);
+    card(TITLE, bottom + 58.0, &body)
 }
 
 /// Blue and orange, which readers with colour blindness can tell apart.
 fn colour(placement: &str) -> &'static str {
-    match placement {
-        "far" => "#f0a24a",
-        "unsteady" => GRID,
-        _ => "#4a90d9",
-    }
+    if placement == "far" { "#f0a24a" } else { "#4a90d9" }
 }
 
 pub(crate) fn card(title: &str, height: f64, body: &str) -> String {

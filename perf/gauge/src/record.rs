@@ -65,25 +65,19 @@ impl Record {
         fs::create_dir_all(folder).and_then(|()| fs::write(&path, text)).map_err(at(&path))
     }
 
-    /// Reads what the manual's tables may show of a part: the valid figures. `None` if there is no file.
+    /// Reads what the manual may show of a part: the figures that are not void. `None` if there is no file.
     pub(crate) fn published(folder: &Path, part: &str) -> io::Result<Option<Self>> {
-        let mut record = Self::read(folder, part)?;
-        for comparison in record.iter_mut().flat_map(|record| &mut record.comparisons) {
-            comparison.figures.retain(|figure| !figure.is_void());
-        }
-        Ok(record)
-    }
-
-    /// Reads all figures of a part. `None` if there is no file.
-    pub(crate) fn read(folder: &Path, part: &str) -> io::Result<Option<Self>> {
         let path = path(folder, part);
-        let record = match fs::read_to_string(&path) {
+        let mut record = match fs::read_to_string(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             text => text.and_then(|text| Self::parse(&text)).map_err(at(&path))?,
         };
         if record.head.is_quick {
             let why = "the manual takes no figures of quick runs or of unoptimised builds";
             return Err(at(&path)(io::Error::other(why)));
+        }
+        for comparison in &mut record.comparisons {
+            comparison.figures.retain(|figure| !figure.is_void());
         }
         Ok(Some(record))
     }

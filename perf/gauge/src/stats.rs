@@ -1,26 +1,9 @@
-//! Medians, quartiles and intervals, which a few disturbed runs hardly change.
+//! Medians and their intervals, which a few disturbed runs hardly change.
 
 use serde::{Deserialize, Serialize};
 
-/// The median of some samples, and the limits of their middle half.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Quartiles {
-    /// A quarter of the samples lie below it.
-    pub low: f64,
-    /// Half of the samples lie below it.
-    pub median: f64,
-    /// A quarter of the samples lie above it.
-    pub high: f64,
-}
-
-impl Quartiles {
-    /// Interpolates linearly between neighbours. Without samples, all three are NaN.
-    pub fn of(samples: impl IntoIterator<Item = f64>) -> Self {
-        let sorted = sorted(samples);
-        let at = |share| quantile(&sorted, share);
-        Self { low: at(0.25), median: at(0.5), high: at(0.75) }
-    }
-}
+/// An interval is wide if its upper limit is more than this times the lower one.
+const WIDTH_MAX: f64 = 1.3;
 
 /// A median, and the interval in which the true median lies, by default with a probability of 95 %.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -50,6 +33,11 @@ impl Interval {
         let low = sorted.get(outside).copied().unwrap_or(median);
         let high = sorted.iter().nth_back(outside).copied().unwrap_or(median);
         Self { low, median, high }
+    }
+
+    /// Whether the limits are too far apart for the median to stand alone.
+    pub(crate) fn is_wide(self) -> bool {
+        self.high > WIDTH_MAX * self.low
     }
 
     /// Takes the least and the greatest sample as limits.
@@ -114,33 +102,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quartiles_of_five_are_three_of_them() {
-        let quartiles = Quartiles::of([5.0, 1.0, 4.0, 2.0, 3.0]);
-        assert_eq!(quartiles, Quartiles { low: 2.0, median: 3.0, high: 4.0 });
-    }
-
-    #[test]
-    fn between_two_samples_it_is_linear() {
-        let quartiles = Quartiles::of([20.0, 10.0]);
-        assert_eq!(quartiles, Quartiles { low: 12.5, median: 15.0, high: 17.5 });
-    }
-
-    #[test]
-    fn one_sample_is_all_three() {
-        let quartiles = Quartiles::of([7.0]);
-        assert_eq!(quartiles, Quartiles { low: 7.0, median: 7.0, high: 7.0 });
-    }
-
-    #[test]
-    fn an_outlier_moves_no_quartile() {
-        let calm = Quartiles::of([10.0, 11.0, 12.0, 13.0, 14.0]);
-        let disturbed = Quartiles::of([10.0, 11.0, 12.0, 13.0, 14_000.0]);
-        assert_eq!(calm, disturbed);
-    }
-
-    #[test]
-    fn no_samples_give_nan() {
-        assert!(Quartiles::of([]).median.is_nan());
+    fn a_median_lies_between_the_middle_samples_and_needs_one() {
+        assert_eq!(
+            [median([7.0]), median([20.0, 10.0]), median([3.0, 900.0, 1.0])],
+            [7.0, 15.0, 3.0]
+        );
         assert!(Interval::of([]).high.is_nan());
     }
 

@@ -1,16 +1,14 @@
 //! The short tables of the README and of the page on performance: one figure in each row, from any record.
 //!
-//! The rows are fixed, with the losses. A row shows the placement that is worse for mainspring. If the interval of that
-//! figure is too wide for a median, the row shows the interval, so that noise does not remove a row.
+//! The rows are fixed, with the losses. A row shows the placement that is worse for mainspring.
 
 use std::collections::BTreeSet;
 
-use crate::figure::{Figure, ROUNDS_MIN};
+use crate::figure::Figure;
 use crate::headline::{Highlight, row};
-use crate::placement::Placement;
 use crate::record::Record;
 use crate::table;
-use crate::text::{in_words, interval_in_words, page_table, wrap};
+use crate::text::{in_words, page_table, wrap};
 
 /// Rows, each with the part that measures it.
 pub type Summary = &'static [(&'static str, Highlight)];
@@ -25,15 +23,27 @@ pub const HEADLINE: Summary = &[
     ("exchange",    row("a flood, orders/s",   BY_HAND,            "a whole exchange with a journal, in a flood")),
     ("engine",      row("`one-to-one`",        CROSSBEAM,          "a stream between two threads")),
     ("engine",      row("`ping-pong`",         CROSSBEAM,          "a round trip between two threads")),
-    ("busy",        row("`busy-trip`",         "std-mpsc",         "a round trip on a core that is busy")),
-    ("engine",      row("`funnels`, 16 slots", "tokio-mpsc",       "ten tasks stream to one")),
+    ("engine",      row("`funnels`",           "tokio-mpsc",       "ten tasks stream to one")),
     ("chat-server", row(FEED_DELAY,            "tokio",            "a feed to 1,000 TCP clients, median delay")),
-    ("engine",      row("`mesh`, 1 token",     "tokio-mpsc",       "actors pass single messages")),
+    ("engine",      row("`mesh`",              "tokio-mpsc",       "actors pass single messages")),
     ("ordered",     row("`polled-broadcast`",  "tokio",            "single messages to three receivers")),
-    ("engine",      row("`churn`, churning",   CROSSBEAM,          "a clone of a `Sender` for each message")),
+    ("engine",      row("`churn`",             CROSSBEAM,          "a clone of a `Sender` for each message")),
 ];
 
 const FEED_DELAY: &str = "1000 clients, median delay, ms";
+
+/// Each use with both kinds of sending handle, beside the same peer.
+#[rustfmt::skip]
+pub const HANDLES: Summary = &[
+    ("engine", row("`four-to-one`",        CROSSBEAM,    "four threads stream to one: `Sender`")),
+    ("engine", row("`four-shared-to-one`", CROSSBEAM,    "four threads stream to one: `SharedSender`")),
+    ("engine", row("`funnels`",            "tokio-mpsc", "ten tasks stream to one: `Sender`")),
+    ("engine", row("`funnels-shared`",     "tokio-mpsc", "ten tasks stream to one: `SharedSender`")),
+    ("engine", row("`mesh`",               "tokio-mpsc", "actors send single messages: `Sender`")),
+    ("engine", row("`mesh-shared`",        "tokio-mpsc", "actors send single messages: `SharedSender`")),
+    ("engine", row("`churn`",              CROSSBEAM,    "a clone for each message: `Sender`")),
+    ("engine", row("`churn-shared`",       CROSSBEAM,    "a clone for each message: `SharedSender`")),
+];
 
 #[rustfmt::skip]
 pub(crate) const JOURNAL: Summary = &[
@@ -53,7 +63,7 @@ pub(crate) const NODES: Summary = &[
     ("services", row("one request, µs",         "NATS",  "a request to a service")),
 ];
 
-/// The table, the machines, and the command that measures the missing rows. The records include void figures.
+/// The table, the machines, and the command that measures the missing rows.
 pub(crate) fn block(summary: Summary, records: &[Record]) -> String {
     let mut rows = Vec::new();
     let mut machines = BTreeSet::new();
@@ -64,8 +74,7 @@ pub(crate) fn block(summary: Summary, records: &[Record]) -> String {
             missing.insert(*part);
             continue;
         };
-        let words = if figure.is_void() { interval_in_words(figure) } else { in_words(figure) };
-        rows.push(vec![highlight.about.into(), known_as(highlight.peer).into(), words]);
+        rows.push(vec![highlight.about.into(), known_as(highlight.peer).into(), in_words(figure)]);
         machines.insert(table::machine(&record.head));
     }
 
@@ -82,12 +91,10 @@ pub(crate) fn block(summary: Summary, records: &[Record]) -> String {
     format!("{}\n{}\n", page_table(&header, &rows), wrap(&notes))
 }
 
-/// The figure with the lowest ratio, among the placements that have enough rounds.
+/// The figure with the lowest ratio of all placements.
 fn worse<'a>(highlight: &Highlight, record: &'a Record) -> Option<&'a Figure> {
     let figures = highlight.find_in(record)?.figures.iter();
-    let counted =
-        figures.filter(|it| it.rounds >= ROUNDS_MIN && it.placement != Placement::Unsteady);
-    let ratios = counted.filter_map(|figure| Some((figure.ratio?.median, figure)));
+    let ratios = figures.filter_map(|figure| Some((figure.ratio?.median, figure)));
     ratios.min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, figure)| figure)
 }
 
@@ -95,7 +102,6 @@ fn worse<'a>(highlight: &Highlight, record: &'a Record) -> Option<&'a Figure> {
 fn known_as(peer: &str) -> &str {
     match peer {
         "crossbeam-select" => "crossbeam's `Select`",
-        "std-mpsc" => "`std::sync::mpsc`",
         "tokio-mpsc" => "tokio's `mpsc`",
         "tokio" => "tokio's `broadcast`",
         _ => peer,

@@ -2,23 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use crate::figure::{Figure, ROUNDS_MIN, WIDTH_MAX};
+use crate::figure::{Figure, ROUNDS_MIN};
 use crate::placement::Placement;
 use crate::record::{Comparison, Head, Record};
+use crate::stats::Interval;
 use crate::text::{digits, in_words, markdown, page_table, wrap};
 
 /// Stands in place of a figure that is void or was not measured.
 pub(crate) const ABSENT: &str = "–";
 
-/// A table in Markdown, with columns for each placement. Void figures have a mark.
-pub fn comparison_table(comparisons: &[Comparison]) -> String {
-    let (header, rows) = cells(&Vec::from_iter(comparisons));
-    markdown(header, rows)
-}
-
 /// All figures, the void ones with a mark, and the rules.
 pub(crate) fn for_terminal(record: &Record) -> String {
-    let table = comparison_table(&record.comparisons);
+    let (header, rows) = cells(&Vec::from_iter(&record.comparisons));
+    let table = markdown(header, rows);
     let quick = match record.head.is_quick {
         true => {
             "\n! The runs were quick, or the build was not optimised: the figures mean nothing."
@@ -28,11 +24,11 @@ pub(crate) fn for_terminal(record: &Record) -> String {
     let legend = match has_ranges(&record.comparisons) {
         true => "Every round counts.".into(),
         false => format!(
-            "A ratio says how mainspring compares with the peer. ~: void, because it has fewer than {ROUNDS_MIN} \
-             rounds in this placement, or the limits of its 95 % interval differ by more than a factor of {WIDTH_MAX}."
+            "A ratio says how mainspring compares with the peer. A range is a wide interval of 95 %. ~: void, because \
+             it has fewer than {ROUNDS_MIN} rounds in this placement."
         ),
     };
-    format!("{table}\n\n{}\n{}{quick}", method(&record.head), wrap(&legend))
+    format!("{table}\n\n{}\n{}{quick}", method_by("The program", &record.head), wrap(&legend))
 }
 
 /// The method and the table of a record whose void figures were removed. A comparison without any
@@ -47,18 +43,21 @@ pub(crate) fn for_page(record: &Record) -> String {
     }
     if !void.is_empty() {
         let all = record.comparisons.len();
-        paragraphs.push(format!("Void, and left out: {} of {all} comparisons.", void.len()));
+        paragraphs
+            .push(format!("Left out for too few rounds: {} of {all} comparisons.", void.len()));
     }
-    paragraphs.join("\n\n")
+    paragraphs.iter().map(|it| format!("{}\n", it.trim_end())).collect::<Vec<_>>().join("\n")
 }
 
 pub(crate) fn method(head: &Head) -> String {
-    let Head { part, method, date, rounds, .. } = head;
+    method_by(&format!("`perf/figures {}`", head.part), head)
+}
+
+fn method_by(command: &str, head: &Head) -> String {
+    let Head { method, date, rounds, .. } = head;
     let plural = if *rounds == 1 { "" } else { "s" };
-    let mut text = format!(
-        "{method} `perf/figures {part}` ran {rounds} round{plural} on {date}: {}.",
-        machine(head)
-    );
+    let mut text =
+        format!("{method} {command} ran {rounds} round{plural} on {date}: {}.", machine(head));
     if !head.placements.is_empty() {
         text += &format!(" Cache line: {}.", head.placements);
     }
@@ -132,8 +131,13 @@ fn cells(comparisons: &[&Comparison]) -> (Vec<String>, Vec<Vec<String>>) {
                     [ours.low, ours.median, ours.high].map(digits).into()
                 }
                 Some(figure) => {
-                    let theirs = peer.as_ref().map(|_| digits(figure.theirs.median));
-                    vec![digits(figure.ours.median), theirs.unwrap_or_default(), in_words(figure)]
+                    // Without a ratio, the values have to show how certain the figure is.
+                    let value = |it: Interval| match figure.ratio.is_none() && it.is_wide() {
+                        true => format!("{} to {}", digits(it.low), digits(it.high)),
+                        false => digits(it.median),
+                    };
+                    let theirs = peer.as_ref().map(|_| value(figure.theirs));
+                    vec![value(figure.ours), theirs.unwrap_or_default(), in_words(figure)]
                 }
                 None => vec![ABSENT.into(); columns.len()],
             });

@@ -24,10 +24,11 @@ pub fn digits(value: f64) -> String {
 
 /// Says how mainspring compares, such as `11.7 × faster`, `34 × slower`, `5.17 × smaller` or `even`.
 ///
-/// The text of a void figure begins with `~`. A figure without a ratio has no other text.
-pub fn in_words(figure: &Figure) -> String {
+/// A wide interval gives a range. The text of a void figure begins with `~`, and one without a ratio has no other text.
+pub(crate) fn in_words(figure: &Figure) -> String {
     let (ahead, behind) = adjectives(figure.better);
     let words = match figure.verdict() {
+        _ if figure.is_wide() => interval_in_words(figure),
         Some(Verdict::Ahead(times)) => format!("{} × {ahead}", factor(times)),
         Some(Verdict::Behind(times)) => format!("{} × {behind}", factor(times)),
         Some(Verdict::Even) => "even".into(),
@@ -37,7 +38,7 @@ pub fn in_words(figure: &Figure) -> String {
 }
 
 /// Says between which limits a ratio lies, such as `4.73 to 6.60 × faster`.
-pub(crate) fn interval_in_words(figure: &Figure) -> String {
+fn interval_in_words(figure: &Figure) -> String {
     let Some(Interval { low, high, .. }) = figure.ratio else { return String::new() };
     let (ahead, behind) = adjectives(figure.better);
     if low >= 1.0 {

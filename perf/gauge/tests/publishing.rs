@@ -17,39 +17,15 @@ impl Repository {
         let block = |name| {
             format!("Before.\n<!-- figures: {name} -->\nold\n<!-- end of figures -->\nAfter.\n")
         };
-        let parts = [
-            "engine",
-            "ordered",
-            "busy",
-            "busy-calls",
-            "cores",
-            "chat-server",
-            "exchange",
-            "ablation",
-            "latency",
-            "bytes",
-            "journal",
-            "node",
-            "brokers",
-            "services",
-            "feed",
-            "distance",
-            "topics",
-            "idle-nodes",
-            "objects",
-            "sp",
-            "c",
-            "supervise",
-            "membership",
-            "route",
-        ];
+        let parts = "engine ordered busy busy-calls cores chat-server exchange ablation latency bytes journal node \
+                     brokers services feed distance topics idle-nodes objects sp c supervise membership route";
         let repository = Self(tempfile::tempdir().unwrap());
         fs::create_dir(repository.0.path().join("docs")).unwrap();
         fs::create_dir(repository.0.path().join("perf")).unwrap();
         repository.put("docs/performance.md", &["journal", "nodes"].map(block).concat());
         repository.put("README.md", &block("headline"));
         repository.put("docs/channels.md", &block("handles"));
-        repository.put("perf/FIGURES.md", &parts.map(block).concat());
+        repository.put("perf/FIGURES.md", &String::from_iter(parts.split(' ').map(block)));
         repository
     }
 
@@ -158,16 +134,25 @@ fn a_machine_with_one_placement_has_one_column() {
 }
 
 #[test]
-fn the_readme_shows_a_wide_interval_in_place_of_its_median() {
+fn each_page_shows_a_wide_interval_in_place_of_its_median() {
     let cases = [
-        ([2.0, 3.0, 4.0], "|2.00 to 4.00 × faster|"),
-        ([0.25, 0.4, 0.5], "|2.00 to 4.00 × slower|"),
-        ([0.5, 1.5, 4.0], "|2.00 × slower to 4.00 × faster|"),
+        ([2.0, 3.0, 4.0], "2.00 to 4.00 × faster"),
+        ([0.25, 0.4, 0.5], "2.00 to 4.00 × slower"),
+        ([0.5, 1.5, 4.0], "2.00 × slower to 4.00 × faster"),
     ];
     for (ratios, words) in cases {
-        let [readme, ..] = published(&engine(&ratios.map(|ratio| (3, FAR, ratio))));
-        assert!(readme.contains(words), "{readme}");
+        for page in published(&engine(&ratios.map(|ratio| (3, FAR, ratio)))) {
+            assert!(page.contains(words), "{page}");
+        }
     }
+}
+
+#[test]
+fn a_figure_without_a_ratio_shows_the_range_of_a_wide_value() {
+    let mut record = engine(&[(3, FAR, 0.0), (3, FAR, 2.0), (3, FAR, 4.0)]);
+    record.comparisons[0].figures[0].theirs = [20.0, 30.0, 40.0].into();
+    let [_, page, _] = published(&record);
+    assert!(page.contains("|10.0|20.0 to 40.0||"), "{page}");
 }
 
 #[test]
@@ -211,7 +196,7 @@ fn a_figure_of_one_thread_holds_for_both_placements() {
 #[test]
 fn the_latencies_are_those_of_the_placement_with_the_most_rounds() {
     let mut tally = Tally::new("latency", String::new()).unwrap();
-    for (line_ns, scale) in [(NEAR, 7.0), (FAR, 1.0), (FAR, 1.0)].repeat(2) {
+    for (line_ns, scale) in [(NEAR, 7.0), (FAR, 1.0), (FAR, 1.0)].repeat(9) {
         for (rate, ns) in gauge::RATES.into_iter().zip([100.0, 200.0, 300.0, 1_000.0]) {
             let what = gauge::latency_measure("p50", rate);
             for (contender, ns) in [("mainspring", ns), ("ring", 2.0 * ns)] {

@@ -1,17 +1,14 @@
-//! `cargo perf journal`: the journal beside other durable logs. The first argument is how many rounds, 15 by default.
-//! The second is how many threads compute beside each run, none by default.
+//! `cargo perf journal`: the journal beside other durable logs. The argument is how many rounds, 15 by default.
 //!
 //! The files are in `target`, or in the folder `PERF_DISK`. That has to be a real disk: in memory, a sync is free.
-//! The contenders take turns, each with a new folder, and each round passes over all rows. `PERF_ROWS=TEXT` keeps only
-//! the rows with this text. Those of [`jetstream`] need a server, and those of [`earlier`] the history of the clone.
+//! The contenders take turns, each with a new folder, and each round passes over all rows. Those of [`jetstream`] need
+//! a server.
 
-mod earlier;
 mod jetstream;
 mod logs;
 #[path = "../../../tests/support/nats.rs"]
 mod nats;
 mod peers;
-mod plain;
 #[path = "../../../tests/support/ports.rs"]
 mod ports;
 
@@ -21,7 +18,7 @@ use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use gauge::{Better, Measure, Probe, Sample, Tally};
+use gauge::{Better, Measure, Sample, Tally};
 use mainspring::Sender;
 
 use logs::{Log, Ours, OursTyped, Payload, index_of, start, stream_through};
@@ -30,7 +27,6 @@ use peers::{Bare, Okaywal, RaftEngine};
 type Result<T = ()> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
 const LOCK: &str = include_str!("../../Cargo.lock");
-const USAGE: &str = "usage: cargo perf journal [ROUNDS] [--busy THREADS]";
 
 const METHOD: &str = "Each contender syncs each batch to the same disk. Our messages are arrays, unless a row names \
     another type; the struct has six fields, and stands beside 64 bytes. In a stream, ours is timed from `send` to a \
@@ -158,54 +154,35 @@ impl<'a> Row<'a> {
 }
 
 fn main() -> Result {
-    if std::env::args().nth(1).is_some_and(|it| it == "--plain") {
-        return plain::main();
-    }
     let rounds = match std::env::args().nth(1).map(|it| it.parse()) {
         None => 15,
         Some(Ok(rounds @ 1..=1000)) => rounds,
-        _ => return Err(USAGE.into()),
-    };
-    let computing: usize = match std::env::args().nth(2).map(|it| it.parse()) {
-        None => 0,
-        Some(Ok(threads @ 0..=1024)) => threads,
-        _ => return Err(USAGE.into()),
+        _ => return Err("usage: journal [ROUNDS]".into()),
     };
     let disk = std::env::var_os("PERF_DISK").map_or_else(|| "target".into(), PathBuf::from);
     fs::create_dir_all(&disk)?;
 
     let servers = nats::program().map(|_| jetstream::Servers::start(&disk)).transpose()?;
     let mut rows = Vec::from_iter(TRIALS.iter().map(Trial::row));
-    match earlier::rows() {
-        Ok(more) => rows.extend(more),
-        Err(error) => eprintln!("SKIPPED: the rows beside the earlier source ({error})"),
-    }
     match &servers {
         Some(servers) => rows.extend(servers.rows()?),
         None => eprintln!("SKIPPED: the rows of JetStream ({})", nats::LACK),
     }
-    let wanted = std::env::var("PERF_ROWS").unwrap_or_default();
-    rows.retain(|row| row.measure.what.contains(&wanted));
 
-    let mut tally = match computing {
-        0 => Tally::new("journal", METHOD.into())?,
-        _ => Tally::new("journal-busy", format!("{METHOD} Threads that compute: {computing}."))?,
-    };
+    let mut tally = Tally::new("journal", METHOD.into())?;
     for peer in ["okaywal", "raft-engine"] {
         tally.version(peer, gauge::locked_version(LOCK, peer));
     }
     if let Some(servers) = &servers {
         tally.version("nats-server", Some(servers.version()?));
     }
-    let mut probe = Probe::default();
     while let Some(round) = tally.next_round(rounds) {
         for Row { measure, contenders } in &rows {
             for index in gauge::in_turn(round, contenders.len()) {
                 let (name, run) = &contenders[index];
                 let folder = tempfile::tempdir_in(&disk)?;
-                let run = || run(folder.path());
-                let (value, line_ns) = probe.around(|| gauge::beside_computing(computing, run));
-                tally.add(*measure, name, Sample { value: value?, line_ns: Some(line_ns) });
+                // A run waits for the disk, and the cores move meanwhile. So every round counts.
+                tally.add(*measure, name, Sample { value: run(folder.path())?, line_ns: None });
 
                 // The next contender must not pay for the deletion.
                 folder.close()?;

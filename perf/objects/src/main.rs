@@ -50,7 +50,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             println!("{}", (trial.run)());
             return Ok(());
         }
-        _ => return Err("usage: cargo perf objects [ROUNDS]".into()),
+        _ => return Err("usage: objects [ROUNDS]".into()),
     };
     let mut tally = Tally::new("objects", METHOD.into())?;
     for (peer, _) in &LIBRARIES[1..] {

@@ -55,14 +55,14 @@ fn main() -> ExitCode {
 
 fn run(words: &[String]) -> Result<()> {
     match words {
-        [rounds, millis] => compare(rounds.parse::<std::num::NonZero<_>>()?.get(), millis),
+        [rounds] => compare(rounds.parse::<std::num::NonZero<_>>()?.get(), "80"),
         [library, case, end, url, millis] => {
             let (_, open) = LIBRARIES[library.parse::<usize>()?];
             let case = &CASES[case.parse::<usize>()?];
             let role = case.roles[end.parse::<usize>()?];
             ends::run(open(role, url)?, role, case.size, Duration::from_millis(millis.parse()?))
         }
-        _ => Err("expected the number of rounds, and the milliseconds of each".into()),
+        _ => Err("usage: sockets ROUNDS".into()),
     }
 }
 

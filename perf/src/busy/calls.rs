@@ -6,7 +6,7 @@
 use std::mem;
 use std::time::Duration;
 
-use mainspring::{Answer, Drive, Engine, Idle, Merge, Seq};
+use mainspring::{Answer, Drive, Engine, Event, Idle, Merge, Seq};
 
 use super::delays::{self, Delays};
 use crate::contenders::{Closed, Receiver, Sender};
@@ -133,7 +133,11 @@ fn progress(time: Duration) -> Result<Delays> {
 
 fn events(time: Duration) -> Result<Delays> {
     let (mut sender, mut receiver) = Engine::new().channel::<u64>();
-    let wait = move |_| Receiver::recv_event(&mut receiver);
+    let wait = move |_| loop {
+        if let Event::Message(_, index) = receiver.recv_event().map_err(|_| Closed)? {
+            return Ok(index);
+        }
+    };
     delays::measure(time, move |index| Sender::send(&mut sender, index), vec![wait])
 }
 

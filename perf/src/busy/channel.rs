@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{OVERRUN_MAX, delays};
 use crate::contenders::{ContenderId, Pair, Receiver, Sender, types};
 use crate::failure::{Result, check};
-use crate::load::{CAPACITY, Load};
+use crate::load::Load;
 use crate::thread_group::{ThreadGroup, repeat_for};
 
 /// The messages of a stream between two readings of the time.
@@ -34,9 +34,9 @@ pub(super) const CONTENDERS: [(ContenderId, Run); 3] = [
 ];
 
 fn run<C: Pair>(kind: Kind, time: Duration) -> Result<Vec<f64>> {
-    let load = Load::of(CAPACITY);
+    let load = Load::SINGLE;
     let contender = C::open(&load)?;
-    let (sender, receiver) = contender.pair::<u64>(&load)?;
+    let (sender, receiver) = contender.pair(&load)?;
     Ok(match kind {
         Kind::Delay => delays::of_channel(time, sender, receiver)?.percentiles_us.into(),
         Kind::Cpu => vec![delays::of_channel(time, sender, receiver)?.cpu_us],
@@ -47,8 +47,8 @@ fn run<C: Pair>(kind: Kind, time: Duration) -> Result<Vec<f64>> {
 
 fn trip_ns(
     time: Duration,
-    (mut ask, mut requests): (impl Sender<u64>, impl Receiver<u64>),
-    (mut answer, mut answers): (impl Sender<u64>, impl Receiver<u64>),
+    (mut ask, mut requests): (impl Sender, impl Receiver),
+    (mut answer, mut answers): (impl Sender, impl Receiver),
 ) -> Result<f64> {
     let trip = move || {
         ask.send(1)?;
@@ -57,11 +57,7 @@ fn trip_ns(
     message_ns(time, trip, move || requests.recv().and_then(|it| answer.send(it)).is_ok())
 }
 
-fn stream_ns(
-    time: Duration,
-    mut sender: impl Sender<u64>,
-    mut receiver: impl Receiver<u64>,
-) -> Result<f64> {
+fn stream_ns(time: Duration, mut sender: impl Sender, mut receiver: impl Receiver) -> Result<f64> {
     let send = move || {
         (0..STREAM_STEP).try_for_each(|value| sender.send(value))?;
         Ok(STREAM_STEP)

@@ -1,4 +1,4 @@
-//! `cargo perf chat-server`: the example `chat` with thousands of sockets, a fifth of which do not read.
+//! `cargo perf chat-server`: the example `chat` with a thousand sockets, a fifth of which do not read.
 //!
 //! The [`server`] runs in a child, so that its CPU time and memory are its own. It is the example's code, or the same
 //! server [`on_tokio`]'s `broadcast`. All [`clients`] are in one room, and run on one thread of this process.
@@ -13,12 +13,12 @@ pub(crate) mod server;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use clap::value_parser;
-use gauge::{Better, Measure, Sample, Tally};
+use gauge::{Better, Measure, Sample};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use crate::effort::Effort;
 use crate::failure::{Failure, Result};
-use crate::{progress, versions};
+use crate::versions;
 use clients::Clients;
 use server::{Library, Server};
 
@@ -27,18 +27,13 @@ const METHOD: &str = "The server is the example `chat`, and the peer is the same
     CPU time and memory are the server's. The CPU time includes the kernel's, and the memory excludes the buffers of \
     the sockets.";
 
-/// Arguments of `cargo perf chat-server`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+/// The size of a run.
+#[derive(Clone, Copy)]
+struct Room {
     /// The number of sockets. A fifth of them do not read.
-    #[arg(long, value_name = "N", default_value_t = 5_000, value_parser = value_parser!(u32).range(5..=20_000))]
     clients: u32,
-    /// The number of timed lines in a round. Five are sent each second.
-    #[arg(long, value_name = "N", default_value_t = 50, value_parser = value_parser!(u32).range(1..=1000))]
+    /// The number of timed lines. Five are sent each second.
     lines: u32,
-    /// How often each server has its turn.
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u32).range(1..=1000))]
-    rounds: u32,
 }
 
 const MEASURES: [(&str, Better); 7] = [
@@ -56,20 +51,20 @@ const LIBRARIES: [Library; 2] = [Library::Mainspring, Library::Tokio];
 /// One figure for each of the [`MEASURES`].
 type Round = [f64; MEASURES.len()];
 
-pub(crate) fn run(args: &Args, out: &mut impl Write) -> Result<()> {
-    allow_sockets(args.clients)?;
+pub(crate) fn run(effort: Effort, out: &mut impl Write) -> Result<()> {
+    let room = effort.choose(Room { clients: 1_000, lines: 10 }, Room { clients: 20, lines: 2 });
+    let clients = room.clients;
+    allow_sockets(clients)?;
 
-    let clients = args.clients;
-    let room = format!("One room has {clients} clients, of which {} do not read.", clients / 5);
-    let mut tally = Tally::new("chat-server", format!("{room} {METHOD}"))?;
+    let size = format!("One room has {clients} clients, of which {} do not read.", clients / 5);
+    let mut tally = effort.tally("chat-server", format!("{size} {METHOD}"))?;
     tally.version("tokio", versions::of("tokio"));
 
-    while let Some(round) = tally.next_round(args.rounds as usize) {
+    while let Some(round) = tally.next_round(effort.rounds()) {
         for library in gauge::in_turn(round, LIBRARIES.len()).map(|at| LIBRARIES[at]) {
-            let label = format!("round {} of {}, {}", round + 1, args.rounds, library.name());
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            let measured = runtime.block_on(measure(library, args, &label));
-            let values = measured.map_err(|failure| failure.of(label))?;
+            let measured = runtime.block_on(measure(library, room));
+            let values = measured.map_err(|failure| failure.of(library.name()))?;
 
             for ((what, better), value) in MEASURES.into_iter().zip(values) {
                 let what = &format!("{clients} clients, {what}");
@@ -91,28 +86,25 @@ fn allow_sockets(clients: u32) -> Result<()> {
     let limit = getrlimit(Resource::Nofile);
     if let Some(hard) = limit.maximum.filter(|&hard| hard < needed) {
         return Err(Failure::set_up(format_args!(
-            "this needs {needed} open files, but `ulimit -Hn` is {hard}: raise it, or lower --clients"
+            "this needs {needed} open files, but `ulimit -Hn` is {hard}: raise it"
         )));
     }
     let current = limit.current.map(|soft| soft.max(needed));
     Ok(setrlimit(Resource::Nofile, Rlimit { current, ..limit }).map_err(io::Error::from)?)
 }
 
-async fn measure(library: Library, args: &Args, label: &str) -> Result<Round> {
-    let stuck = args.clients / 5;
-    let readers = args.clients - stuck;
+async fn measure(library: Library, room: Room) -> Result<Round> {
+    let stuck = room.clients / 5;
+    let readers = room.clients - stuck;
     let mut server = Server::start(library)?;
 
-    progress::print_line(format_args!("{label}: connecting {} clients", args.clients));
     let mut clients = Clients::connect(server.address()?, readers, stuck).await?;
     let joined = server.cpu_time()?;
 
-    progress::print_line(format_args!("{label}: filling {stuck} sockets"));
     clients.fill().await?;
     let filled = server.cpu_time()?;
 
-    progress::print_line(format_args!("{label}: timing {} lines", args.lines));
-    let mut delays = clients.time(args.lines).await?;
+    let mut delays = clients.time(room.lines).await?;
     let timed = server.cpu_time()?;
     let resident_kib_max = server.resident_kib_max()?;
     clients.check_stuck().await?;
@@ -126,7 +118,7 @@ async fn measure(library: Library, args: &Args, label: &str) -> Result<Round> {
         delay_ms(50),
         delay_ms(99),
         delay_ms(100),
-        each_us(timed - filled, args.lines),
+        each_us(timed - filled, room.lines),
         each_us(filled - joined, clients::FILLERS),
         joined.as_secs_f64(),
         resident_kib_max as f64 / 1024.0,

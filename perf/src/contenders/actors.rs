@@ -4,51 +4,45 @@ use mainspring::{Broadcaster, Merge, SharedReceiver};
 use tokio::sync::{broadcast, mpsc};
 
 use super::broadcasts::TokioBroadcast;
-use super::channels::TokioMpsc;
 use super::mainspring::Mainspring;
-use super::tasks::{AsyncChannel, TaskReceiver, TaskSender, Tasks};
+use super::tasks::{AsyncChannel, TaskReceiver, TaskSender, Tasks, TokioMpsc};
 use super::{Closed, Contender};
 use crate::failure::{Failure, Result};
-use crate::message::Message;
+use crate::load::Load;
 
 /// Two channels that one task reads together.
 pub(crate) trait TaskMerge: Tasks {
-    fn merge<T: Message>(
-        &self,
-        capacity: usize,
-    ) -> Result<([Self::Tx<T>; 2], impl TaskReceiver<T>)>;
+    fn merge(&self, load: &Load) -> Result<([Self::Tx<u64>; 2], impl TaskReceiver)>;
 }
 
 impl TaskMerge for Mainspring {
-    fn merge<T: Message>(&self, _: usize) -> Result<([Self::Tx<T>; 2], impl TaskReceiver<T>)> {
-        let [(first, of_first), (second, of_second)] = [(); 2].map(|()| self.0.channel::<T>());
-        let merge = Merge::<T>::new([of_first, of_second]).map_err(Failure::set_up)?;
+    fn merge(&self, _: &Load) -> Result<([Self::Tx<u64>; 2], impl TaskReceiver)> {
+        let [(first, of_first), (second, of_second)] = [(); 2].map(|()| self.0.channel());
+        let merge = Merge::<u64>::new([of_first, of_second]).map_err(Failure::set_up)?;
         Ok(([first, second], merge))
     }
 }
 
-impl<T: Message> TaskReceiver<T> for Merge<T> {
+impl TaskReceiver for Merge<u64> {
     #[inline]
-    async fn recv(&mut self) -> Result<T, Closed> {
+    async fn recv(&mut self) -> Result<u64, Closed> {
         self.recv_async().await.map(|(_, value)| value).map_err(|_| Closed)
     }
 }
 
 impl TaskMerge for TokioMpsc {
-    fn merge<T: Message>(
-        &self,
-        capacity: usize,
-    ) -> Result<([Self::Tx<T>; 2], impl TaskReceiver<T>)> {
-        let [(first, of_first), (second, of_second)] = [capacity; 2].map(mpsc::channel);
+    fn merge(&self, load: &Load) -> Result<([Self::Tx<u64>; 2], impl TaskReceiver)> {
+        let [(first, of_first), (second, of_second)] =
+            [load.shared_capacity(); 2].map(mpsc::channel);
         Ok(([first, second], Selected(of_first, of_second)))
     }
 }
 
-struct Selected<T>(mpsc::Receiver<T>, mpsc::Receiver<T>);
+struct Selected(mpsc::Receiver<u64>, mpsc::Receiver<u64>);
 
-impl<T: Message> TaskReceiver<T> for Selected<T> {
+impl TaskReceiver for Selected {
     #[inline]
-    async fn recv(&mut self) -> Result<T, Closed> {
+    async fn recv(&mut self) -> Result<u64, Closed> {
         tokio::select! {
             Some(value) = self.0.recv() => Ok(value),
             Some(value) = self.1.recv() => Ok(value),
@@ -59,78 +53,65 @@ impl<T: Message> TaskReceiver<T> for Selected<T> {
 
 /// A channel whose messages each reach one of the clones of its receiver.
 pub(crate) trait TaskQueue: Tasks {
-    fn queue<T: Message>(&self, capacity: usize) -> (Self::Tx<T>, impl TaskReceiver<T> + Clone);
+    fn queue(&self, load: &Load) -> (Self::Tx<u64>, impl TaskReceiver + Clone);
 }
 
 impl TaskQueue for Mainspring {
-    fn queue<T: Message>(&self, _: usize) -> (Self::Tx<T>, impl TaskReceiver<T> + Clone) {
-        let (sender, receiver) = self.0.channel::<T>();
+    fn queue(&self, _: &Load) -> (Self::Tx<u64>, impl TaskReceiver + Clone) {
+        let (sender, receiver) = self.0.channel();
         (sender, receiver.into_shared())
     }
 }
 
-impl<T: Message> TaskReceiver<T> for SharedReceiver<T> {
+impl TaskReceiver for SharedReceiver<u64> {
     #[inline]
-    async fn recv(&mut self) -> Result<T, Closed> {
+    async fn recv(&mut self) -> Result<u64, Closed> {
         self.recv_async().await.map(|(_, value)| value).map_err(|_| Closed)
     }
 }
 
 impl TaskQueue for AsyncChannel {
-    fn queue<T: Message>(&self, capacity: usize) -> (Self::Tx<T>, impl TaskReceiver<T> + Clone) {
-        async_channel::bounded(capacity)
+    fn queue(&self, load: &Load) -> (Self::Tx<u64>, impl TaskReceiver + Clone) {
+        async_channel::bounded(load.capacity)
     }
 }
 
 /// A broadcast in which each member also sends.
 pub(crate) trait TaskBroadcast: Contender {
-    fn members<T: Message>(
-        &self,
-        capacity: usize,
-        count: usize,
-    ) -> Vec<(impl TaskSender<T>, impl TaskReceiver<T>)>;
+    fn members(&self, load: &Load, count: usize) -> Vec<(impl TaskSender, impl TaskReceiver)>;
 }
 
 impl TaskBroadcast for Mainspring {
-    fn members<T: Message>(
-        &self,
-        _: usize,
-        count: usize,
-    ) -> Vec<(impl TaskSender<T>, impl TaskReceiver<T>)> {
-        let group = self.0.group::<T>();
+    fn members(&self, _: &Load, count: usize) -> Vec<(impl TaskSender, impl TaskReceiver)> {
+        let group = self.0.group();
         (0..count).map(|_| (group.broadcaster(), group.subscribe())).collect()
     }
 }
 
-impl<T: Message> TaskSender<T> for Broadcaster<T> {
+impl TaskSender for Broadcaster<u64> {
     #[inline]
-    async fn send(&mut self, value: T) -> Result<(), Closed> {
+    async fn send(&mut self, value: u64) -> Result<(), Closed> {
         self.send_async(value).await.map_err(|_| Closed)
     }
 }
 
-/// The senders overwrite unread messages. A scenario has to read them before the channel is full.
 impl TaskBroadcast for TokioBroadcast {
-    fn members<T: Message>(
-        &self,
-        capacity: usize,
-        count: usize,
-    ) -> Vec<(impl TaskSender<T>, impl TaskReceiver<T>)> {
-        let sender = broadcast::Sender::<T>::new(capacity);
+    fn members(&self, load: &Load, count: usize) -> Vec<(impl TaskSender, impl TaskReceiver)> {
+        let sender = broadcast::Sender::new(load.capacity);
         (0..count).map(|_| (sender.clone(), sender.subscribe())).collect()
     }
 }
 
-impl<T: Message> TaskSender<T> for broadcast::Sender<T> {
+impl TaskSender for broadcast::Sender<u64> {
     #[inline]
-    async fn send(&mut self, value: T) -> Result<(), Closed> {
+    async fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map(drop).map_err(|_| Closed)
     }
 }
 
-impl<T: Message> TaskReceiver<T> for broadcast::Receiver<T> {
+impl TaskReceiver for broadcast::Receiver<u64> {
     #[inline]
-    async fn recv(&mut self) -> Result<T, Closed> {
+    async fn recv(&mut self) -> Result<u64, Closed> {
         Self::recv(self).await.map_err(|_| Closed)
     }
 }

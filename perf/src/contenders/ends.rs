@@ -1,7 +1,9 @@
 //! The ends of a channel between threads: the calls that a scenario measures.
 
-use crate::failure::Failure;
-use crate::message::Other;
+use std::thread;
+
+use crate::failure::{Failure, Result};
+use crate::message::Sequenced;
 
 /// The other end of the channel has gone.
 #[derive(Debug)]
@@ -15,7 +17,7 @@ impl From<Closed> for Failure {
 
 /// Sends to one receiver, to all receivers of a group, or to one of them. Blocks while there is no
 /// free slot.
-pub(crate) trait Sender<T>: Send + 'static {
+pub(crate) trait Sender<T = u64>: Send + 'static {
     fn send(&mut self, value: T) -> Result<(), Closed>;
 
     /// Sends without blocking. False if the channel is full or closed, or has no such call.
@@ -32,26 +34,12 @@ pub(crate) trait Sender<T>: Send + 'static {
 }
 
 /// Sends to one of several receivers, by its index. Blocks while there is no free slot.
-pub(crate) trait Router<T>: Send + 'static {
-    fn send(&mut self, target: usize, value: T) -> Result<(), Closed>;
-    fn send_batch(&mut self, target: usize, values: impl Iterator<Item = T>) -> Result<(), Closed>;
-}
-
-/// Contenders without a router of their own use one sender for each receiver.
-impl<T, S: Sender<T>> Router<T> for Vec<S> {
-    #[inline]
-    fn send(&mut self, target: usize, value: T) -> Result<(), Closed> {
-        self[target].send(value)
-    }
-
-    #[inline]
-    fn send_batch(&mut self, target: usize, values: impl Iterator<Item = T>) -> Result<(), Closed> {
-        self[target].send_batch(values)
-    }
+pub(crate) trait Router: Send + 'static {
+    fn send(&mut self, target: usize, value: u64) -> Result<(), Closed>;
 }
 
 /// Receives messages. Blocks while there are none.
-pub(crate) trait Receiver<T>: Send + 'static {
+pub(crate) trait Receiver<T = u64>: Send + 'static {
     fn recv(&mut self) -> Result<T, Closed>;
 
     /// Receives without blocking. `None` if the channel is empty or closed, or has no such call.
@@ -85,12 +73,6 @@ pub(crate) trait Receiver<T>: Send + 'static {
         self.recv_batch(max, |value| read(&value))
     }
 
-    /// Receives a message with the operation that also reports other events, if there is one.
-    #[inline]
-    fn recv_event(&mut self) -> Result<T, Closed> {
-        self.recv()
-    }
-
     /// Receives a message without blocking, with the operation that also reports other events, if there is one.
     #[inline]
     fn try_recv_event(&mut self) -> Option<T> {
@@ -99,28 +81,11 @@ pub(crate) trait Receiver<T>: Send + 'static {
 }
 
 /// Receives messages in the order of their sequence numbers. Blocks while there are none.
-pub(crate) trait OrderedReceiver<T>: Send + 'static {
-    /// Receives a message and its sequence number.
-    fn recv(&mut self) -> Result<(u64, T), Closed>;
-
-    /// Waits for a message, and receives up to `max`. Returns their number.
-    #[inline]
-    fn recv_batch(&mut self, _max: usize, mut take: impl FnMut(u64, T)) -> Result<usize, Closed> {
-        self.recv().map(|(seq, value)| take(seq, value)).map(|()| 1)
-    }
+pub(crate) trait OrderedReceiver: Send + 'static {
+    fn recv(&mut self) -> Result<Sequenced, Closed>;
 }
 
-/// Wraps each message into the other type.
-pub(super) struct OtherSender<S>(pub(super) S);
-
-impl<T, S: Sender<Other<T>>> Sender<T> for OtherSender<S> {
-    #[inline]
-    fn send(&mut self, value: T) -> Result<(), Closed> {
-        self.0.send(Other(value))
-    }
-
-    #[inline]
-    fn send_batch(&mut self, values: impl Iterator<Item = T>) -> Result<(), Closed> {
-        self.0.send_batch(values.map(Other))
-    }
+/// Spawns a thread between the senders and the receivers. If it ends early, they see closed channels.
+pub(super) fn spawn(work: Box<dyn FnOnce() -> Result<(), Closed> + Send>) -> Result<()> {
+    thread::Builder::new().name("relay".into()).spawn(work).map(drop).map_err(Failure::Thread)
 }

@@ -1,25 +1,20 @@
 //! Senders that learn the sequence number of each message before their call returns, and what stands in for them.
 //!
-//! A select has no order, and only sends. The mutex counts the messages of one channel. [`Plain`] is mainspring
-//! without the order between its channels: the least that a stamped message could cost.
+//! A select has no order, and only sends. [`Variant::Plain`] is mainspring without the order between its channels: the
+//! least that a stamped message could cost.
 
 use std::hint::black_box;
-use std::iter::repeat_with;
 
 use mainspring::{Merge, SharedSender};
 
 use super::actors::TaskMerge;
-use super::channels::{Crossbeam, TokioMpsc};
-use super::disruptor::Disruptor;
+use super::channels::Crossbeam;
 use super::mainspring::Mainspring;
-use super::select::Select;
-use super::sequencers::MutexSequencer;
 use super::singles::Inputs;
-use super::tasks::{TaskReceiver, TaskSender};
-use super::{Closed, Contender, FanIn, Receiver, Sender};
+use super::tasks::{TaskReceiver, TaskSender, TokioMpsc};
+use super::{Closed, Contender, Receiver, Sender};
 use crate::failure::{Failure, Result};
-use crate::load::Load;
-use crate::message::{Message, Sequenced};
+use crate::load::{Load, Variant};
 
 /// How the gateways of mainspring send. A peer has one way.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,34 +36,30 @@ pub(crate) type Opened<S, I> = Result<(Vec<Vec<S>>, I)>;
 
 /// Channels that one thread reads together.
 pub(crate) trait Gateways: Contender {
-    type Inputs<T: Message>: Inputs<T>;
+    type Inputs: Inputs;
 
     /// Opens `channels` channels for `gateways` threads.
-    fn gateways<T: Message>(
+    fn gateways(
         &self,
         load: &Load,
         gateways: usize,
         channels: usize,
         way: Way,
-    ) -> Opened<impl Sender<T>, Self::Inputs<T>>;
+    ) -> Opened<impl Sender, Self::Inputs>;
 }
 
 /// One receiver with several senders.
 pub(crate) trait Stamped: Contender {
-    fn stamped<T: Message>(
-        &self,
-        load: &Load,
-        senders: usize,
-    ) -> Result<(Vec<impl Sender<T>>, impl Receiver<T>)>;
+    fn stamped(&self, load: &Load, senders: usize) -> Result<(Vec<impl Sender>, impl Receiver)>;
 }
 
 /// Two channels that one task reads together.
 pub(crate) trait TaskGateways: Contender {
-    fn task_gateways<T: Message>(
+    fn task_gateways(
         &self,
         load: &Load,
         way: Way,
-    ) -> Result<([impl TaskSender<T> + Clone; 2], impl TaskReceiver<T>)>;
+    ) -> Result<([impl TaskSender + Clone; 2], impl TaskReceiver)>;
 }
 
 /// Gives each gateway the same number of senders.
@@ -79,15 +70,15 @@ fn deal<S>(senders: impl ExactSizeIterator<Item = S>, gateways: usize) -> Vec<Ve
 
 /// A sender of mainspring, and the call by which it sends.
 #[derive(Clone)]
-enum Gateway<T: Message> {
-    Plain(mainspring::Sender<T>),
-    Stamping(mainspring::Sender<T>),
-    Shared(SharedSender<T>),
+enum Gateway {
+    Plain(mainspring::Sender<u64>),
+    Stamping(mainspring::Sender<u64>),
+    Shared(SharedSender<u64>),
 }
 
-impl<T: Message> Sender<T> for Gateway<T> {
+impl Sender for Gateway {
     #[inline]
-    fn send(&mut self, value: T) -> Result<(), Closed> {
+    fn send(&mut self, value: u64) -> Result<(), Closed> {
         let seq = match self {
             Self::Plain(sender) => return Sender::send(sender, value),
             Self::Stamping(sender) => sender.send_stamped(value),
@@ -98,9 +89,9 @@ impl<T: Message> Sender<T> for Gateway<T> {
     }
 }
 
-impl<T: Message> TaskSender<T> for Gateway<T> {
+impl TaskSender for Gateway {
     #[inline]
-    async fn send(&mut self, value: T) -> Result<(), Closed> {
+    async fn send(&mut self, value: u64) -> Result<(), Closed> {
         let seq = match self {
             Self::Plain(sender) => return TaskSender::send(sender, value).await,
             Self::Stamping(sender) => sender.send_stamped_async(value).await,
@@ -113,9 +104,9 @@ impl<T: Message> TaskSender<T> for Gateway<T> {
 
 impl Mainspring {
     /// Opens the channels of a merge.
-    fn merged<T: Message>(&self, channels: usize, way: Way) -> Result<(Vec<Gateway<T>>, Merge<T>)> {
+    fn merged(&self, channels: usize, way: Way) -> Result<(Vec<Gateway>, Merge<u64>)> {
         let channel = |nth: usize| {
-            let (sender, mut receiver) = self.0.channel::<T>();
+            let (sender, mut receiver) = self.0.channel();
             match way {
                 Way::Shared => (Gateway::Shared(sender.into_shared()), Merge::from(receiver)),
                 Way::Plain => (Gateway::Plain(sender), Merge::from(receiver)),
@@ -125,7 +116,7 @@ impl Mainspring {
                     // The input keeps the handle.
                     let progress = receiver.progress();
                     let keep = move |value| (&progress, value).1;
-                    (Gateway::Stamping(sender), receiver.map_then(keep, T::of(0)))
+                    (Gateway::Stamping(sender), receiver.map_then(keep, 0))
                 }
             }
         };
@@ -135,15 +126,16 @@ impl Mainspring {
 }
 
 impl Gateways for Mainspring {
-    type Inputs<T: Message> = Merge<T>;
+    type Inputs = Merge<u64>;
 
-    fn gateways<T: Message>(
+    fn gateways(
         &self,
-        _: &Load,
+        load: &Load,
         gateways: usize,
         channels: usize,
         way: Way,
-    ) -> Opened<impl Sender<T>, Merge<T>> {
+    ) -> Opened<impl Sender, Merge<u64>> {
+        let way = if load.variant == Variant::Plain { Way::Plain } else { way };
         let (senders, merge) = self.merged(channels, way)?;
         match way {
             Way::Shared => Ok((vec![senders; gateways], merge)),
@@ -153,122 +145,67 @@ impl Gateways for Mainspring {
 }
 
 impl Stamped for Mainspring {
-    fn stamped<T: Message>(
-        &self,
-        _: &Load,
-        senders: usize,
-    ) -> Result<(Vec<impl Sender<T>>, impl Receiver<T>)> {
-        let (sender, receiver) = self.0.channel::<T>();
-        Ok((vec![Gateway::Stamping(sender); senders], receiver))
+    fn stamped(&self, load: &Load, senders: usize) -> Result<(Vec<impl Sender>, impl Receiver)> {
+        let (sender, receiver) = self.0.channel();
+        let gateway =
+            if load.variant == Variant::Plain { Gateway::Plain } else { Gateway::Stamping };
+        Ok((vec![gateway(sender); senders], receiver))
     }
 }
 
 impl TaskGateways for Mainspring {
-    fn task_gateways<T: Message>(
+    fn task_gateways(
         &self,
         _: &Load,
         way: Way,
-    ) -> Result<([impl TaskSender<T> + Clone; 2], impl TaskReceiver<T>)> {
-        let (senders, merge) = self.merged::<T>(2, way)?;
+    ) -> Result<([impl TaskSender + Clone; 2], impl TaskReceiver)> {
+        let (senders, merge) = self.merged(2, way)?;
         let senders = <[_; 2]>::try_from(senders);
         Ok((senders.map_err(|_| Failure::set_up("a sender is missing"))?, merge))
     }
 }
 
-/// Mainspring with `send` in place of `send_stamped`.
-pub(crate) struct Plain(Mainspring);
-
-impl Contender for Plain {
-    fn open(load: &Load) -> Result<Self> {
-        Mainspring::open(load).map(Self)
-    }
-}
-
-impl Gateways for Plain {
-    type Inputs<T: Message> = Merge<T>;
-
-    fn gateways<T: Message>(
-        &self,
-        load: &Load,
-        gateways: usize,
-        channels: usize,
-        _: Way,
-    ) -> Opened<impl Sender<T>, Merge<T>> {
-        self.0.gateways(load, gateways, channels, Way::Plain)
-    }
-}
-
-impl Stamped for Plain {
-    fn stamped<T: Message>(
-        &self,
-        _: &Load,
-        senders: usize,
-    ) -> Result<(Vec<impl Sender<T>>, impl Receiver<T>)> {
-        let (sender, receiver) = self.0.0.channel::<T>();
-        Ok((vec![sender; senders], receiver))
-    }
-}
+#[derive(Default)]
+pub(crate) struct Select;
 
 impl Gateways for Select {
-    type Inputs<T: Message> = Vec<crossbeam_channel::Receiver<T>>;
+    type Inputs = Vec<crossbeam_channel::Receiver<u64>>;
 
-    fn gateways<T: Message>(
+    fn gateways(
         &self,
         load: &Load,
         gateways: usize,
         channels: usize,
         _: Way,
-    ) -> Opened<impl Sender<T>, Self::Inputs<T>> {
+    ) -> Opened<impl Sender, Self::Inputs> {
         let (senders, receivers): (Vec<_>, _) =
-            (0..channels).map(|_| crossbeam_channel::bounded::<T>(load.capacity)).unzip();
+            (0..channels).map(|_| crossbeam_channel::bounded(load.capacity)).unzip();
         Ok((deal(senders.into_iter(), gateways), receivers))
     }
 }
 
 /// All channels are one.
-impl Gateways for MutexSequencer<Crossbeam> {
-    type Inputs<T: Message> = WithoutSeq<crossbeam_channel::Receiver<Sequenced<T>>>;
+impl Gateways for Crossbeam {
+    type Inputs = crossbeam_channel::Receiver<u64>;
 
-    fn gateways<T: Message>(
+    fn gateways(
         &self,
         load: &Load,
         gateways: usize,
-        _: usize,
+        channels: usize,
         _: Way,
-    ) -> Opened<impl Sender<T>, Self::Inputs<T>> {
-        let (senders, receiver) = Self::channel(load, gateways);
-        Ok((deal(senders.into_iter(), gateways), WithoutSeq(receiver)))
-    }
-}
-
-/// Receives messages, and discards their sequence numbers.
-pub(crate) struct WithoutSeq<R>(R);
-
-impl<T: Message, R: Receiver<Sequenced<T>>> Inputs<T> for WithoutSeq<R> {
-    fn reader(&mut self) -> impl FnMut() -> Result<T, Closed> {
-        || self.0.recv().map(|message| message.value)
-    }
-}
-
-/// The ring for several producers, which returns the position of each message.
-impl Stamped for Disruptor {
-    fn stamped<T: Message>(
-        &self,
-        load: &Load,
-        senders: usize,
-    ) -> Result<(Vec<impl Sender<T>>, impl Receiver<T>)> {
-        let (address, receiver) = self.receiver::<T>(load)?;
-        let senders = repeat_with(|| self.sender(&address)).take(senders);
-        Ok((senders.collect::<Result<_>>()?, receiver))
+    ) -> Opened<impl Sender, Self::Inputs> {
+        let (sender, receiver) = crossbeam_channel::bounded(channels * load.capacity);
+        Ok((vec![vec![sender]; gateways], receiver))
     }
 }
 
 impl TaskGateways for TokioMpsc {
-    fn task_gateways<T: Message>(
+    fn task_gateways(
         &self,
         load: &Load,
         _: Way,
-    ) -> Result<([impl TaskSender<T> + Clone; 2], impl TaskReceiver<T>)> {
-        self.merge::<T>(load.capacity)
+    ) -> Result<([impl TaskSender + Clone; 2], impl TaskReceiver)> {
+        self.merge(load)
     }
 }

@@ -1,7 +1,8 @@
 //! All contenders: their types, names, packages and descriptions.
 
-use mainspring::Idle;
+use clap::builder::PossibleValue;
 
+use crate::load::Variant;
 use crate::versions;
 
 macro_rules! contenders {
@@ -19,9 +20,9 @@ macro_rules! contenders {
         impl ContenderId {
             pub(crate) const ALL: &[Self] = &[$(Self::$id),*];
 
-            /// The name on the command line and in reports.
+            /// The name on the command line and in tables.
             pub(crate) fn name(self) -> &'static str { [$($name),*][self as usize] }
-            /// The package whose version a report shows.
+            /// The package whose version a table shows.
             pub(crate) fn package(self) -> &'static str { [$($package),*][self as usize] }
             pub(crate) fn about(self) -> &'static str { [$($about),*][self as usize] }
         }
@@ -33,52 +34,36 @@ contenders! {
         "mainspring; a waiting thread runs the dispatcher (Drive::Callers)";
     Thread: mainspring::Mainspring = "mainspring-thread" in "mainspring",
         "mainspring with a dispatcher thread that parks when idle (Drive::Thread, Idle::Park)";
-    Yield: mainspring::Mainspring = "mainspring-yield" in "mainspring",
-        "mainspring with a dispatcher thread that yields when idle (Drive::Thread, Idle::Yield)";
-    Plain: gateways::Plain = "mainspring-plain" in "mainspring",
+    Plain: mainspring::Mainspring = "mainspring-plain" in "mainspring",
         "mainspring with send in place of send_stamped, so that its channels have no common order of arrival";
+    Alone: mainspring::Mainspring = "mainspring-alone" in "mainspring",
+        "mainspring without the disturbance of the scenario";
     Crossbeam: channels::Crossbeam = "crossbeam-channel" in "crossbeam-channel",
         "crossbeam_channel::bounded, one channel for each receiver";
-    Select: select::Select = "crossbeam-select" in "crossbeam-channel",
-        "several channels of crossbeam_channel, received with select! or a Select";
+    Select: gateways::Select = "crossbeam-select" in "crossbeam-channel",
+        "several channels of crossbeam_channel, received with a Select";
     Rtrb: rtrb::Rtrb = "rtrb" in "rtrb",
         "a plain ring with one sender and one receiver; waiting threads spin, then yield";
     Disruptor: disruptor::Disruptor = "disruptor" in "disruptor",
         "one ring that all receivers read by polling";
-    Bus: broadcasts::Bus = "bus" in "bus",
-        "a broadcast ring with one sender";
     TokioBroadcast: broadcasts::TokioBroadcast = "tokio" in "tokio",
         "tokio::sync::broadcast, used from threads or from tasks";
-    TokioMpsc: channels::TokioMpsc = "tokio-mpsc" in "tokio",
-        "tokio::sync::mpsc::channel (bounded), used from tasks, or from threads (blocking_recv)";
-    TokioMpscSpin: channels::TokioMpsc = "tokio-mpsc-spin" in "tokio",
-        "tokio-mpsc from threads; waiting threads spin and yield before they sleep";
-    Flume: channels::Flume = "flume" in "flume",
-        "flume::bounded, used from tasks (recv_async), or from threads (recv)";
-    FlumeSpin: channels::Flume = "flume-spin" in "flume",
-        "flume from threads; waiting threads spin and yield before they sleep";
-    Kanal: channels::Kanal = "kanal" in "kanal",
-        "kanal::bounded, used from tasks, or from threads, which spin briefly before they sleep";
-    KanalSpin: channels::Kanal = "kanal-spin" in "kanal",
-        "kanal; waiting threads spin and yield before they call its blocking operations";
+    TokioMpsc: tasks::TokioMpsc = "tokio-mpsc" in "tokio",
+        "tokio::sync::mpsc::channel (bounded), used from tasks";
+    Flume: tasks::Flume = "flume" in "flume",
+        "flume::bounded, used from tasks";
+    Kanal: tasks::Kanal = "kanal" in "kanal",
+        "kanal::bounded_async, used from tasks";
     Std: channels::Std = "std-mpsc" in "std",
         "std::sync::mpsc::sync_channel";
-    StdSpin: channels::Std = "std-mpsc-spin" in "std",
-        "std-mpsc; waiting threads spin and yield before they sleep";
-    Thingbuf: channels::Thingbuf = "thingbuf" in "thingbuf",
-        "thingbuf::mpsc::blocking";
-    ThingbufSpin: channels::Thingbuf = "thingbuf-spin" in "thingbuf",
-        "thingbuf; waiting threads spin and yield before they sleep";
     ClockedDispatch: clocked_dispatch::ClockedDispatch = "clocked-dispatch" in "clocked-dispatch",
         "one dispatcher thread and one order for all channels; runs have a hundredth of the messages";
     AsyncChannel: tasks::AsyncChannel = "async-channel" in "async-channel",
         "async_channel::bounded, used from tasks";
-    MutexCrossbeam: sequencers::MutexSequencer<Crossbeam> = "mutex-crossbeam" in "crossbeam-channel",
+    MutexCrossbeam: sequencers::MutexCrossbeam = "mutex-crossbeam" in "crossbeam-channel",
         "a parking_lot mutex, in which a sender takes a number and sends with crossbeam";
-    MutexRtrb: sequencers::MutexSequencer<Rtrb> = "mutex-rtrb" in "rtrb",
+    MutexRtrb: sequencers::MutexRtrb = "mutex-rtrb" in "rtrb",
         "a parking_lot mutex, in which a sender takes a number and sends over a ring";
-    SequencerCrossbeam: sequencers::ThreadSequencer = "sequencer-crossbeam" in "crossbeam-channel",
-        "a thread that numbers all messages, with crossbeam channels to and from it";
     SequencerRtrb: sequencers::RingSequencer = "sequencer-rtrb" in "rtrb",
         "a thread that numbers all messages, with a ring from each sender and to each receiver";
     ReceiverSequencer: sequencers::ReceiverSequencer = "numbered-by-receiver" in "rtrb",
@@ -100,11 +85,6 @@ contenders! {
 }
 
 impl ContenderId {
-    pub(crate) fn named(name: &str) -> Option<Self> {
-        let name = if name == "crossbeam" { Self::Crossbeam.name() } else { name };
-        Self::ALL.iter().copied().find(|id| id.name() == name)
-    }
-
     /// The version with which this program was built.
     pub(crate) fn version(self) -> &'static str {
         versions::of(self.package()).unwrap_or("of the toolchain")
@@ -115,28 +95,24 @@ impl ContenderId {
         self.package() == Self::Mainspring.package()
     }
 
-    /// What mainspring's dispatcher thread does when idle. `None` for `Drive::Callers` and for
-    /// peers.
-    pub(crate) fn thread(self) -> Option<Idle> {
+    pub(crate) fn variant(self) -> Variant {
         match self {
-            Self::Thread => Some(Idle::Park),
-            Self::Yield => Some(Idle::Yield),
-            _ => None,
+            Self::Thread => Variant::Thread,
+            Self::Plain => Variant::Plain,
+            Self::Alone => Variant::Alone,
+            Self::CrossfireSpin | Self::Rapidfire => Variant::Spin,
+            _ => Variant::Usual,
         }
     }
+}
 
-    /// Whether a waiting thread polls for a while before it calls the channel's blocking operation.
-    pub(crate) fn spins(self) -> bool {
-        self == Self::Rapidfire || self.name().ends_with("-spin")
+impl clap::ValueEnum for ContenderId {
+    fn value_variants<'a>() -> &'a [Self] {
+        Self::ALL
     }
 
-    /// The messages of a run between threads. The slowest contenders get fewer, down to 200.
-    pub(crate) fn shorten(self, messages: u64) -> u64 {
-        let divisor = match self {
-            Self::ClockedDispatch => 100,
-            Self::Flume | Self::Std | Self::Thingbuf | Self::TokioMpsc => 4,
-            _ => 1,
-        };
-        (messages / divisor).max(messages.min(200))
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        let short = (*self == Self::Crossbeam).then_some("crossbeam");
+        Some(PossibleValue::new(self.name()).aliases(short))
     }
 }

@@ -1,20 +1,18 @@
 //! Mainspring: each run has its own engine, with the drive that the load asks for.
 
 use mainspring::{
-    Address, Broadcaster, Builder, Drive, Engine, Event, Follower, Forwarder, GroupTarget, Merge,
+    Broadcaster, Builder, Drive, Engine, Event, Follower, Forwarder, GroupTarget, Idle, Merge,
     Outbox, Reading, Target,
 };
 
-use super::ends::OtherSender;
 use super::states::{Publisher, Reader, State};
 use super::{
-    Addressed, Broadcast, Choice, Choose, Clock, Clocked, Closed, Contender, FanIn, GROUP_SIZE,
-    Group, Mark, Marks, Merged, Order, Ordered, OrderedReceiver, Pair, Receiver, Reorder, Router,
-    SENDERS, Sender, Shape, Stages, WORKERS, sequencers,
+    Broadcast, Choice, Choose, Clock, Clocked, Closed, Contender, Diamond, FanIn, GROUP_SIZE,
+    Group, Many, Order, OrderedReceiver, Pair, Receiver, Reorder, Router, Routers, SENDERS, Sender,
+    WORKERS, ends,
 };
 use crate::failure::{Failure, Result};
-use crate::load::Load;
-use crate::message::{Message, Other};
+use crate::load::{Load, Variant};
 
 pub(crate) struct Mainspring(pub(super) Engine);
 
@@ -25,76 +23,57 @@ impl Contender for Mainspring {
 }
 
 fn builder(load: &Load) -> Builder {
-    let drive = load.thread.map_or(Drive::Callers, Drive::thread);
+    let drive =
+        if load.variant == Variant::Thread { Drive::thread(Idle::Park) } else { Drive::Callers };
     Engine::builder().capacity(load.capacity).drive(drive)
 }
 
+impl AsRef<Engine> for Mainspring {
+    fn as_ref(&self) -> &Engine {
+        &self.0
+    }
+}
+
 impl Pair for Mainspring {
-    fn pair<T: Message>(&self, load: &Load) -> Result<(impl Sender<T>, impl Receiver<T>)> {
-        let (address, receiver) = self.receiver::<T>(load)?;
-        Ok((self.sender(&address)?, receiver))
+    fn pair(&self, _: &Load) -> Result<(impl Sender, impl Receiver)> {
+        Ok(self.0.channel())
     }
 }
 
 impl FanIn for Mainspring {
-    type Address<T: Message> = Address<T>;
-    type Sender<T: Message> = mainspring::Sender<T>;
-    type Receiver<T: Message> = mainspring::Receiver<T>;
+    type Sender = mainspring::Sender<u64>;
+    type Receiver = mainspring::Receiver<u64>;
 
-    fn receiver<T: Message>(&self, _: &Load) -> Result<Addressed<Self, T>> {
-        let receiver = self.0.receiver();
-        Ok((receiver.address(), receiver))
+    fn channel(&self, load: &Load) -> Result<(Self::Sender, Self::Receiver)> {
+        self.0.options().capacity(load.capacity).channel().map_err(Failure::set_up)
     }
 
-    fn small<T: Message>(&self, _: &Load, capacity: usize) -> Result<Addressed<Self, T>> {
-        let options = self.0.options().capacity(capacity);
-        let receiver = options.receiver().map_err(Failure::set_up)?;
-        Ok((receiver.address(), receiver))
+    fn share(sender: Self::Sender) -> impl Sender + Clone {
+        sender.into_shared()
     }
+}
 
-    fn sender<T: Message>(&self, to: &Address<T>) -> Result<mainspring::Sender<T>> {
-        self.0.sender(to).map_err(Failure::set_up)
-    }
-
-    fn cloning<T: Message>(&self, to: &Address<T>) -> Result<impl Fn(T) -> Result<()>> {
-        let original = self.sender(to)?;
-        Ok(move |value| original.clone().send(value).map_err(|_| Failure::Closed))
-    }
-
-    fn sharing<T: Message>(&self, to: &Address<T>) -> Result<impl Fn(T) -> Result<()>> {
-        let shared = self.sender(to)?.into_shared();
-        Ok(move |value| shared.clone().send(value).map_err(|_| Failure::Closed))
-    }
-
-    fn shared<T: Message>(&self, to: &Address<T>, count: usize) -> Result<Vec<impl Sender<T>>> {
-        Ok(vec![self.sender(to)?.into_shared(); count])
-    }
-
-    fn router<T: Message>(&self, to: &[Address<T>]) -> Result<impl Router<T>> {
-        let mut outbox = self.0.outbox();
-        let targets = to.iter().map(|address| outbox.add(address));
-        let targets = targets.collect::<Result<_, _>>().map_err(Failure::set_up)?;
-        Ok(Routed { outbox, targets })
-    }
-
-    fn complete_joins<T: Message>(&self, receivers: &[Self::Receiver<T>]) -> Result<()> {
-        self.0.run_until_idle();
-        let have_joined = receivers.iter().all(|receiver| receiver.joined_at().is_some());
-        if have_joined { Ok(()) } else { Err(Failure::set_up("a receiver has not joined")) }
+impl Routers for Mainspring {
+    fn routers(&self, _: &Load, count: usize) -> Many<impl Router, impl Receiver> {
+        let receivers: Vec<_> = (0..count).map(|_| self.0.receiver()).collect();
+        let router = |_| {
+            let mut outbox = self.0.outbox();
+            let targets = receivers.iter().map(|receiver| outbox.add(&receiver.address()));
+            let targets = targets.collect::<Result<_, _>>().map_err(Failure::set_up)?;
+            Ok(Routed { outbox, targets })
+        };
+        Ok(((0..count).map(router).collect::<Result<_>>()?, receivers))
     }
 }
 
 impl Mainspring {
-    fn group<T: Message>(
-        &self,
-        size: usize,
-    ) -> (mainspring::Group<T>, Vec<mainspring::Receiver<T>>) {
+    fn group(&self, size: usize) -> (mainspring::Group<u64>, Vec<mainspring::Receiver<u64>>) {
         let group = self.0.group();
         let members = (0..size).map(|_| group.subscribe()).collect();
         (group, members)
     }
 
-    fn chooser<T: Message>(&self, of: &mainspring::Group<T>, choice: Choice) -> Result<Chooser<T>> {
+    fn chooser(&self, of: &mainspring::Group<u64>, choice: Choice) -> Result<Chooser> {
         let mut outbox = self.0.outbox();
         let to = outbox.add_group(of).map_err(Failure::set_up)?;
         Ok(Chooser { outbox, to, choice })
@@ -102,59 +81,30 @@ impl Mainspring {
 }
 
 impl Broadcast for Mainspring {
-    fn broadcast<T: Message>(&self, _: &Load) -> Group<impl Sender<T>, impl Receiver<T>> {
-        let (group, members) = self.group::<T>(GROUP_SIZE);
+    fn broadcast(&self, _: &Load) -> Group<impl Sender, impl Receiver> {
+        let (group, members) = self.group(GROUP_SIZE);
         Ok((group.broadcaster(), members))
     }
 }
 
-impl Stages for Mainspring {
-    fn stages<T: Message>(
-        &self,
-        _: &Load,
-        shape: Shape,
-    ) -> Group<impl Sender<T>, impl Receiver<T>> {
-        let (group, mut stages) = self.group::<T>(3);
+impl Diamond for Mainspring {
+    fn diamond(&self, _: &Load) -> Group<impl Sender, impl Receiver> {
+        let (group, mut stages) = self.group(3);
         let before = [stages[0].progress(), stages[1].progress()];
-        match shape {
-            Shape::Diamond => stages[2].behind(&before).map_err(Failure::set_up)?,
-            Shape::Pipeline => {
-                stages[1].behind(&before[..1]).map_err(Failure::set_up)?;
-                stages[2].behind(&before[1..]).map_err(Failure::set_up)?;
-            }
-        }
+        stages[2].behind(&before).map_err(Failure::set_up)?;
         Ok((group.broadcaster(), stages))
     }
 }
 
 impl Choose for Mainspring {
-    fn choose<T: Message>(
-        &self,
-        _: &Load,
-        choice: Choice,
-    ) -> Group<impl Sender<T>, impl Receiver<T>> {
-        let (group, members) = self.group::<T>(GROUP_SIZE);
+    fn choose(&self, _: &Load, choice: Choice) -> Group<impl Sender, impl Receiver> {
+        let (group, members) = self.group(GROUP_SIZE);
         Ok((self.chooser(&group, choice)?, members))
     }
 }
 
-impl super::Merge for Mainspring {
-    fn merge<T: Message>(
-        &self,
-        _: &Load,
-    ) -> Merged<impl Sender<T>, impl Sender<T>, impl Receiver<T>> {
-        let [(first, to_first), (second, to_second)] = [(); 2].map(|()| self.0.channel::<T>());
-        let [(third, to_third), (fourth, to_fourth)] =
-            [(); 2].map(|()| self.0.channel::<Other<T>>());
-        let others = [to_third, to_fourth].map(|receiver| receiver.map(|Other(value)| value));
-        let parts = [to_first, to_second].map(Merge::from).into_iter().chain(others);
-        let receiver = Merge::new(parts).map_err(Failure::set_up)?;
-        Ok(([first, second], [third, fourth].map(OtherSender), receiver))
-    }
-}
-
 impl Clocked for Mainspring {
-    fn clocked<T: Message>(load: &Load) -> Result<(impl Sender<T>, impl Receiver<T>, impl Clock)> {
+    fn clocked(load: &Load) -> Result<(impl Sender, impl Receiver, impl Clock)> {
         let engine = builder(load).timestamps(true).build().map_err(Failure::set_up)?;
         let (sender, receiver) = engine.channel();
         // The closure owns the engine, because the dispatcher thread ends with the last engine
@@ -168,28 +118,21 @@ impl Clocked for Mainspring {
 }
 
 impl Order for Mainspring {
-    fn order<T: Message>(
-        &self,
-        _: &Load,
-        receivers: usize,
-    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>> {
-        let ends: Vec<_> = (0..receivers).map(|_| self.0.receiver::<T>()).collect();
-        let senders = (0..SENDERS).map(|nth| self.sender(&ends[nth % receivers].address()));
-        Ok((senders.collect::<Result<_>>()?, ends))
+    fn order(&self, _: &Load, receivers: usize) -> Many<impl Sender, impl OrderedReceiver> {
+        let ends: Vec<_> = (0..receivers).map(|_| self.0.receiver()).collect();
+        let senders = (0..SENDERS).map(|nth| self.0.sender(&ends[nth % receivers].address()));
+        Ok((senders.collect::<Result<_, _>>().map_err(Failure::set_up)?, ends))
     }
 }
 
 /// Each sender has an outbox to the group of the workers, and a follower restores the order.
 impl Reorder for Mainspring {
-    fn reorder<T: Message + Ord>(
-        &self,
-        load: &Load,
-    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>> {
-        let (group, inputs) = self.group::<T>(WORKERS);
+    fn reorder(&self, load: &Load) -> Many<impl Sender, impl OrderedReceiver> {
+        let (group, inputs) = self.group(WORKERS);
         let follower = Follower::builder().capacity(load.capacity).build();
         let (output, receiver) = follower.map_err(Failure::set_up)?.channel();
         for (input, output) in inputs.into_iter().zip(vec![output; WORKERS]) {
-            sequencers::spawn(Box::new(move || forward(input, output)))?;
+            ends::spawn(Box::new(move || forward(input, output)))?;
         }
         let senders = (0..SENDERS).map(|_| self.chooser(&group, Choice::ByKey));
         Ok((senders.collect::<Result<_>>()?, vec![receiver]))
@@ -197,10 +140,7 @@ impl Reorder for Mainspring {
 }
 
 /// Forwards the messages and the clock, so that a worker without messages delays no other.
-fn forward<T: Message>(
-    mut input: mainspring::Receiver<T>,
-    mut output: Forwarder<T>,
-) -> Result<(), Closed> {
+fn forward(mut input: mainspring::Receiver<u64>, mut output: Forwarder<u64>) -> Result<(), Closed> {
     loop {
         match input.recv_event().map_err(|_| Closed)? {
             Event::Message(seq, value) => output.forward(seq, value).map_err(|_| Closed)?,
@@ -210,135 +150,113 @@ fn forward<T: Message>(
     }
 }
 
-impl Marks for Mainspring {
-    fn marks<T: Message>(
-        &self,
-        _: &Load,
-    ) -> Result<(impl Sender<T>, impl OrderedReceiver<T>, impl Mark)> {
-        let (sender, receiver) = self.0.channel();
-        let marker = self.0.marker();
-        let mark = move || marker.mark().map(mainspring::Seq::get).map_err(|_| Closed);
-        Ok((sender, receiver, mark))
-    }
-}
-
 impl State for Mainspring {
-    fn state<T: Message>(&self, readers: usize) -> (impl Publisher<T>, Vec<impl Reader<T>>) {
-        let slot = self.0.slot::<T>();
+    fn state(&self, readers: usize) -> (impl Publisher, Vec<impl Reader>) {
+        let slot = self.0.slot();
         let readers = (0..readers).map(|_| slot.latest()).collect();
         (slot.publisher(), readers)
     }
 }
 
-impl<T: Message> Sender<T> for mainspring::SharedSender<T> {
+impl Sender for mainspring::SharedSender<u64> {
     #[inline]
-    fn send(&mut self, value: T) -> Result<(), Closed> {
+    fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
     }
 }
 
-impl<T: Message> Sender<T> for mainspring::Sender<T> {
+impl Sender for mainspring::Sender<u64> {
     #[inline]
-    fn try_send(&mut self, value: T) -> bool {
+    fn try_send(&mut self, value: u64) -> bool {
         Self::try_send(self, value).is_ok()
     }
 
     #[inline]
-    fn send(&mut self, value: T) -> Result<(), Closed> {
+    fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
     }
 
     #[inline]
-    fn send_batch(&mut self, values: impl Iterator<Item = T>) -> Result<(), Closed> {
+    fn send_batch(&mut self, values: impl Iterator<Item = u64>) -> Result<(), Closed> {
         Self::send_batch(self, values).map(drop).map_err(|_| Closed)
     }
 }
 
-impl<T: Message> Sender<T> for Broadcaster<T> {
+impl Sender for Broadcaster<u64> {
     #[inline]
-    fn send(&mut self, value: T) -> Result<(), Closed> {
+    fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
     }
 
     #[inline]
-    fn send_batch(&mut self, values: impl Iterator<Item = T>) -> Result<(), Closed> {
+    fn send_batch(&mut self, values: impl Iterator<Item = u64>) -> Result<(), Closed> {
         Self::send_batch(self, values).map(drop).map_err(|_| Closed)
     }
 }
 
 /// An outbox and its targets.
-struct Routed<T> {
+struct Routed {
     outbox: Outbox,
-    targets: Vec<Target<T>>,
+    targets: Vec<Target<u64>>,
 }
 
-impl<T: Message> Router<T> for Routed<T> {
+impl Router for Routed {
     #[inline]
-    fn send(&mut self, target: usize, value: T) -> Result<(), Closed> {
+    fn send(&mut self, target: usize, value: u64) -> Result<(), Closed> {
         self.outbox.send(self.targets[target], value).map_err(|_| Closed)
-    }
-
-    #[inline]
-    fn send_batch(&mut self, target: usize, values: impl Iterator<Item = T>) -> Result<(), Closed> {
-        self.outbox.send_batch(self.targets[target], values).map(drop).map_err(|_| Closed)
     }
 }
 
 /// An outbox that sends each message to one receiver of a group.
-struct Chooser<T> {
+struct Chooser {
     outbox: Outbox,
-    to: GroupTarget<T>,
+    to: GroupTarget<u64>,
     choice: Choice,
 }
 
-impl<T: Message> Sender<T> for Chooser<T> {
+impl Sender for Chooser {
     #[inline]
-    fn send(&mut self, value: T) -> Result<(), Closed> {
+    fn send(&mut self, value: u64) -> Result<(), Closed> {
         let sent = match self.choice {
-            Choice::ByKey => self.outbox.send_keyed(self.to, &value.key(), value),
+            Choice::ByKey => self.outbox.send_keyed(self.to, &value, value),
             Choice::ByTurn => self.outbox.send_next(self.to, value),
         };
         sent.map_err(|_| Closed)
     }
 }
 
-impl<T: Message> Receiver<T> for mainspring::Receiver<T> {
+impl Receiver for mainspring::Receiver<u64> {
     #[inline]
-    fn try_recv(&mut self) -> Option<T> {
+    fn try_recv(&mut self) -> Option<u64> {
         Self::try_recv(self).ok().map(|(_, value)| value)
     }
 
     #[inline]
-    fn recv(&mut self) -> Result<T, Closed> {
+    fn recv(&mut self) -> Result<u64, Closed> {
         Self::recv(self).map(|(_, value)| value).map_err(|_| Closed)
     }
 
     #[inline]
-    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(T)) -> Result<usize, Closed> {
+    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
         Self::recv_batch(self, max, |_, value| take(value)).map_err(|_| Closed)
     }
 
     #[inline]
-    fn recv_by_ref<R>(&mut self, read: impl FnOnce(&T) -> R) -> Result<R, Closed> {
+    fn recv_by_ref<R>(&mut self, read: impl FnOnce(&u64) -> R) -> Result<R, Closed> {
         self.recv_ref().map(|value| read(&value)).map_err(|_| Closed)
     }
 
     #[inline]
-    fn recv_batch_by_ref(&mut self, max: usize, mut read: impl FnMut(&T)) -> Result<usize, Closed> {
+    fn recv_batch_by_ref(
+        &mut self,
+        max: usize,
+        mut read: impl FnMut(&u64),
+    ) -> Result<usize, Closed> {
         self.recv_batch_ref(max, |_, value| read(value)).map_err(|_| Closed)
     }
 
     #[inline]
-    fn recv_event(&mut self) -> Result<T, Closed> {
-        loop {
-            if let Event::Message(_, value) = Self::recv_event(self).map_err(|_| Closed)? {
-                return Ok(value);
-            }
-        }
-    }
-
-    #[inline]
-    fn try_recv_event(&mut self) -> Option<T> {
+    fn try_recv_event(&mut self) -> Option<u64> {
         loop {
             if let Event::Message(_, value) = Self::try_recv_event(self).ok()? {
                 return Some(value);
@@ -347,40 +265,35 @@ impl<T: Message> Receiver<T> for mainspring::Receiver<T> {
     }
 }
 
-impl<T: Message> OrderedReceiver<T> for mainspring::Receiver<T> {
+impl OrderedReceiver for mainspring::Receiver<u64> {
     #[inline]
-    fn recv(&mut self) -> Result<(u64, T), Closed> {
+    fn recv(&mut self) -> Result<(u64, u64), Closed> {
         Self::recv(self).map(|(seq, value)| (seq.get(), value)).map_err(|_| Closed)
-    }
-
-    #[inline]
-    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(u64, T)) -> Result<usize, Closed> {
-        Self::recv_batch(self, max, |seq, value| take(seq.get(), value)).map_err(|_| Closed)
     }
 }
 
-impl<T: Message> Publisher<T> for mainspring::Publisher<T> {
+impl Publisher for mainspring::Publisher<u64> {
     #[inline]
-    fn publish(&mut self, state: T) -> Result<(), Closed> {
+    fn publish(&mut self, state: u64) -> Result<(), Closed> {
         Self::publish(self, state).map(drop).map_err(|_| Closed)
     }
 }
 
-impl<T: Message> Reader<T> for mainspring::Latest<T> {
+impl Reader for mainspring::Latest<u64> {
     #[inline]
-    fn changed(&mut self) -> Result<T, Closed> {
+    fn changed(&mut self) -> Result<u64, Closed> {
         self.wait_changed().map(|state| **state).map_err(|_| Closed)
     }
 }
 
-impl<T: Message> Receiver<T> for Merge<T> {
+impl Receiver for Merge<u64> {
     #[inline]
-    fn recv(&mut self) -> Result<T, Closed> {
+    fn recv(&mut self) -> Result<u64, Closed> {
         Self::recv(self).map(|(_, value)| value).map_err(|_| Closed)
     }
 
     #[inline]
-    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(T)) -> Result<usize, Closed> {
+    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
         Self::recv_batch(self, max, |_, value| take(value)).map_err(|_| Closed)
     }
 }

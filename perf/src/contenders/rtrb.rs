@@ -15,12 +15,12 @@ use crate::message::Message;
 pub(crate) struct Rtrb;
 
 impl Pair for Rtrb {
-    fn pair<T: Message>(&self, load: &Load) -> Result<(impl Sender<T>, impl Receiver<T>)> {
-        Ok(RingBuffer::<T>::new(load.capacity))
+    fn pair(&self, load: &Load) -> Result<(impl Sender, impl Receiver)> {
+        Ok(RingBuffer::new(load.capacity))
     }
 }
 
-impl<T: Message> Sender<T> for Producer<T> {
+impl<T: Message + Copy> Sender<T> for Producer<T> {
     #[inline]
     fn send(&mut self, value: T) -> Result<(), Closed> {
         waiting::spin_until(|| match self.push(value) {

@@ -11,166 +11,101 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::thread;
 
 use parking_lot::Mutex;
-use rtrb::{Consumer, RingBuffer};
+use rtrb::{Consumer, Producer, RingBuffer};
 
-use super::channels::{Bounded, Crossbeam, hash};
-use super::rtrb::Rtrb;
+use super::channels::{Bounded, hash};
+use super::ends::spawn;
+use super::gateways::{Gateways, Opened, Way};
+use super::singles::Inputs;
 use super::{
-    Closed, Mark, Marks, Order, Ordered, OrderedReceiver, Pair, Receiver, Reorder, SENDERS, Sender,
-    WORKERS, waiting,
+    Closed, Many, Order, OrderedReceiver, Receiver, Reorder, SENDERS, Sender, WORKERS, waiting,
 };
-use crate::failure::{Failure, Result};
+use crate::failure::Result;
 use crate::load::Load;
-use crate::message::{Message, Sequenced, sender_of};
+use crate::message::Sequenced;
 
 /// Messages that a sequencer reads from one channel at once, at most.
 const BATCH_MAX: usize = 64;
 
 /// Receives messages that carry their sequence numbers.
-struct WithSeq<R>(R);
+pub(crate) struct WithSeq<R>(R);
 
-impl<T: Message, R: Receiver<Sequenced<T>>> OrderedReceiver<T> for WithSeq<R> {
+impl<R: Receiver<Sequenced>> OrderedReceiver for WithSeq<R> {
     #[inline]
-    fn recv(&mut self) -> Result<(u64, T), Closed> {
-        self.0.recv().map(|Sequenced { seq, value }| (seq, value))
-    }
-
-    #[inline]
-    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(u64, T)) -> Result<usize, Closed> {
-        self.0.recv_batch(max, |Sequenced { seq, value }| take(seq, value))
+    fn recv(&mut self) -> Result<Sequenced, Closed> {
+        self.0.recv()
     }
 }
 
-/// Opens a channel for sequenced messages to each receiver.
-fn outlets<T: Message>(
-    peer: &impl Pair,
-    load: &Load,
-    receivers: usize,
-) -> Result<(Vec<impl Sender<Sequenced<T>>>, Vec<impl OrderedReceiver<T>>)> {
-    (0..receivers)
-        .map(|_| peer.pair::<Sequenced<T>>(load).map(|(to, end)| (to, WithSeq(end))))
-        .collect()
+impl<R: Receiver<Sequenced>> Inputs for WithSeq<R> {
+    fn reader(&mut self) -> impl FnMut() -> Result<u64, Closed> {
+        || self.0.recv().map(|(_, value)| value)
+    }
 }
 
-/// Spawns a thread between the senders and the receivers. If it ends early, they see closed channels.
-pub(super) fn spawn(work: Box<dyn FnOnce() -> Result<(), Closed> + Send>) -> Result<()> {
-    thread::Builder::new().name("relay".into()).spawn(work).map(drop).map_err(Failure::Thread)
+/// Opens a ring for sequenced messages to each receiver.
+fn outlets(load: &Load, receivers: usize) -> (Vec<Producer<Sequenced>>, Vec<impl OrderedReceiver>) {
+    let ring = |_| RingBuffer::new(load.shared_capacity());
+    (0..receivers).map(ring).map(|(to, end)| (to, WithSeq(end))).unzip()
 }
 
-/// A sender locks a mutex, takes the next sequence number, and sends. A batch locks it once.
+/// A sender that locks a mutex, takes the next sequence number, and sends.
 ///
-/// At a full channel the sender blocks with the mutex locked, so that no later message overtakes.
-#[derive(Default)]
-pub(crate) struct MutexSequencer<C>(C);
-
-/// The last sequence number, and the senders of the inner channels.
-struct Locked<S> {
-    last: u64,
-    to: Vec<S>,
-}
-
-struct OrderedSender<S> {
-    locked: Arc<Mutex<Locked<S>>>,
+/// At a full channel it blocks with the mutex locked, so that no later message overtakes.
+struct Locking<S> {
+    /// The last sequence number, and the senders of the inner channels.
+    locked: Arc<Mutex<(u64, Vec<S>)>>,
     /// The index of its receiver.
     target: usize,
 }
 
-impl<C: Pair + Default> Order for MutexSequencer<C> {
-    fn order<T: Message>(
-        &self,
-        load: &Load,
-        receivers: usize,
-    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>> {
-        let (to, ends) = outlets::<T>(&self.0, load, receivers)?;
-        let locked = Arc::new(Mutex::new(Locked { last: 0, to }));
-        let sender = |nth: usize| OrderedSender { locked: locked.clone(), target: nth % receivers };
-        Ok(((0..SENDERS).map(sender).collect(), ends))
+impl<S> Locking<S> {
+    /// Returns so many senders. Sender n sends to channel n, modulo their number.
+    fn all(to: Vec<S>, senders: usize) -> impl Iterator<Item = Self> {
+        let channels = to.len();
+        let locked = Arc::new(Mutex::new((0, to)));
+        (0..senders).map(move |nth| Self { locked: locked.clone(), target: nth % channels })
     }
 }
 
-impl MutexSequencer<Crossbeam> {
-    /// Opens one channel with so many senders.
-    pub(super) fn channel<T: Message>(
-        load: &Load,
-        senders: usize,
-    ) -> (Vec<impl Sender<T>>, crossbeam_channel::Receiver<Sequenced<T>>) {
-        let (to, receiver) = crossbeam_channel::bounded::<Sequenced<T>>(load.capacity);
-        let locked = Arc::new(Mutex::new(Locked { last: 0, to: vec![to] }));
-        let sender = |_| OrderedSender { locked: locked.clone(), target: 0 };
-        ((0..senders).map(sender).collect(), receiver)
-    }
-}
-
-impl Marks for MutexSequencer<Crossbeam> {
-    fn marks<T: Message>(
-        &self,
-        load: &Load,
-    ) -> Result<(impl Sender<T>, impl OrderedReceiver<T>, impl Mark)> {
-        let (to, receiver) = Crossbeam::mpsc::<Sequenced<T>>(load);
-        let locked = Arc::new(Mutex::new(Locked { last: 0, to: vec![to] }));
-        let sender = OrderedSender { locked: locked.clone(), target: 0 };
-        let mark = move || {
-            let mut locked = locked.lock();
-            locked.last += 1;
-            Ok(locked.last)
-        };
-        Ok((sender, WithSeq(receiver), mark))
-    }
-}
-
-impl<T: Message, S: Sender<Sequenced<T>>> Sender<T> for OrderedSender<S> {
+impl<S: Sender<Sequenced>> Sender for Locking<S> {
     #[inline]
-    fn send(&mut self, value: T) -> Result<(), Closed> {
-        let Locked { last, to } = &mut *self.locked.lock();
+    fn send(&mut self, value: u64) -> Result<(), Closed> {
+        let (last, to) = &mut *self.locked.lock();
         *last += 1;
-        to[self.target].send(Sequenced { seq: *last, value })
-    }
-
-    #[inline]
-    fn send_batch(&mut self, values: impl Iterator<Item = T>) -> Result<(), Closed> {
-        let Locked { last, to } = &mut *self.locked.lock();
-        to[self.target].send_batch(values.map(|value| {
-            *last += 1;
-            Sequenced { seq: *last, value }
-        }))
+        to[self.target].send((*last, value))
     }
 }
 
-/// A thread numbers the messages of one channel that all senders share, and sends them on.
 #[derive(Default)]
-pub(crate) struct ThreadSequencer;
+pub(crate) struct MutexRtrb;
 
-impl Order for ThreadSequencer {
-    fn order<T: Message>(
+impl Order for MutexRtrb {
+    fn order(&self, load: &Load, receivers: usize) -> Many<impl Sender, impl OrderedReceiver> {
+        let (to, ends) = outlets(load, receivers);
+        Ok((Locking::all(to, SENDERS).collect(), ends))
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct MutexCrossbeam;
+
+/// All channels are one.
+impl Gateways for MutexCrossbeam {
+    type Inputs = WithSeq<crossbeam_channel::Receiver<Sequenced>>;
+
+    fn gateways(
         &self,
         load: &Load,
-        receivers: usize,
-    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>> {
-        let (sender, from) = Crossbeam::mpsc::<T>(load);
-        let (to, ends) = outlets::<T>(&Crossbeam, load, receivers)?;
-        spawn(Box::new(move || number(from, to)))?;
-        Ok((vec![sender; SENDERS], ends))
-    }
-}
-
-fn number<T: Message>(
-    mut from: impl Receiver<T>,
-    mut to: Vec<impl Sender<Sequenced<T>>>,
-) -> Result<(), Closed> {
-    let mut last = 0;
-    loop {
-        let mut sent = Ok(());
-        from.recv_batch(BATCH_MAX, |value| {
-            last += 1;
-            let target = sender_of(value.key()) % to.len();
-            if sent.is_ok() {
-                sent = to[target].send(Sequenced { seq: last, value });
-            }
-        })?;
-        sent?;
+        gateways: usize,
+        channels: usize,
+        _: Way,
+    ) -> Opened<impl Sender, Self::Inputs> {
+        let (to, receiver) = crossbeam_channel::bounded(channels * load.capacity);
+        let senders = Locking::all(vec![to], gateways).map(|sender| vec![sender]);
+        Ok((senders.collect(), WithSeq(receiver)))
     }
 }
 
@@ -179,21 +114,17 @@ fn number<T: Message>(
 pub(crate) struct RingSequencer;
 
 impl Order for RingSequencer {
-    fn order<T: Message>(
-        &self,
-        load: &Load,
-        receivers: usize,
-    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>> {
-        let (senders, from) = (0..SENDERS).map(|_| RingBuffer::<T>::new(load.capacity)).unzip();
-        let (to, ends) = outlets::<T>(&Rtrb, load, receivers)?;
+    fn order(&self, load: &Load, receivers: usize) -> Many<impl Sender, impl OrderedReceiver> {
+        let (senders, from) = (0..SENDERS).map(|_| RingBuffer::new(load.capacity)).unzip();
+        let (to, ends) = outlets(load, receivers);
         spawn(Box::new(move || number_rings(from, to)))?;
         Ok((senders, ends))
     }
 }
 
-fn number_rings<T: Message>(
-    mut from: Vec<Consumer<T>>,
-    mut to: Vec<impl Sender<Sequenced<T>>>,
+fn number_rings(
+    mut from: Vec<Consumer<u64>>,
+    mut to: Vec<impl Sender<Sequenced>>,
 ) -> Result<(), Closed> {
     let mut last = 0;
     loop {
@@ -206,10 +137,10 @@ fn number_rings<T: Message>(
 }
 
 /// Polls each ring once and sends its messages on. Returns whether there were any.
-fn round<T: Message>(
-    from: &mut [Consumer<T>],
+fn round(
+    from: &mut [Consumer<u64>],
     last: &mut u64,
-    to: &mut [impl Sender<Sequenced<T>>],
+    to: &mut [impl Sender<Sequenced>],
 ) -> Result<bool, Closed> {
     let (mut is_busy, mut all_gone) = (false, true);
     for (nth, ring) in from.iter_mut().enumerate() {
@@ -223,7 +154,7 @@ fn round<T: Message>(
         let chunk = ring.read_chunk(available).map_err(|_| Closed)?;
         to[nth % to.len()].send_batch(chunk.into_iter().map(|value| {
             *last += 1;
-            Sequenced { seq: *last, value }
+            (*last, value)
         }))?;
     }
     if all_gone && !is_busy { Err(Closed) } else { Ok(is_busy) }
@@ -236,19 +167,15 @@ fn round<T: Message>(
 pub(crate) struct ReceiverSequencer;
 
 impl Order for ReceiverSequencer {
-    fn order<T: Message>(
-        &self,
-        load: &Load,
-        receivers: usize,
-    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>> {
+    fn order(&self, load: &Load, receivers: usize) -> Many<impl Sender, impl OrderedReceiver> {
         assert_eq!(receivers, 1, "several receivers cannot agree on the numbers");
-        let (senders, rings) = (0..SENDERS).map(|_| RingBuffer::<T>::new(load.capacity)).unzip();
+        let (senders, rings) = (0..SENDERS).map(|_| RingBuffer::new(load.capacity)).unzip();
         Ok((senders, vec![Poller { rings, turn: 0, available: 0, last: 0 }]))
     }
 }
 
-struct Poller<T> {
-    rings: Vec<Consumer<T>>,
+struct Poller {
+    rings: Vec<Consumer<u64>>,
     /// The current ring, and the number of messages that are known to be in it.
     turn: usize,
     available: usize,
@@ -256,7 +183,7 @@ struct Poller<T> {
     last: u64,
 }
 
-impl<T: Message> Poller<T> {
+impl Poller {
     /// Waits for a ring with messages, beginning with the next one.
     #[inline]
     fn find(&mut self) -> Result<(), Closed> {
@@ -278,9 +205,9 @@ impl<T: Message> Poller<T> {
     }
 }
 
-impl<T: Message> OrderedReceiver<T> for Poller<T> {
+impl OrderedReceiver for Poller {
     #[inline]
-    fn recv(&mut self) -> Result<(u64, T), Closed> {
+    fn recv(&mut self) -> Result<Sequenced, Closed> {
         if self.available == 0 {
             self.find()?;
         }
@@ -288,33 +215,15 @@ impl<T: Message> OrderedReceiver<T> for Poller<T> {
         self.last += 1;
         Ok((self.last, self.rings[self.turn].pop().map_err(|_| Closed)?))
     }
-
-    #[inline]
-    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(u64, T)) -> Result<usize, Closed> {
-        if self.available == 0 {
-            self.find()?;
-        }
-        let taken = self.available.min(max);
-        self.available -= taken;
-        let chunk = self.rings[self.turn].read_chunk(taken).map_err(|_| Closed)?;
-        for value in chunk {
-            self.last += 1;
-            take(self.last, value);
-        }
-        Ok(taken)
-    }
 }
 
 /// The senders share a counter, and the receiver sorts the output of the workers in a heap.
 impl<B: Bounded> Reorder for B {
-    fn reorder<T: Message + Ord>(
-        &self,
-        load: &Load,
-    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>> {
-        let (output, from) = B::mpsc::<Sequenced<T>>(load);
+    fn reorder(&self, load: &Load) -> Many<impl Sender, impl OrderedReceiver> {
+        let (output, from) = B::mpsc::<Sequenced>(&load.with_senders(WORKERS));
         let mut workers = Vec::new();
         for mut output in vec![output; WORKERS] {
-            let (worker, mut input) = B::mpsc::<Sequenced<T>>(load);
+            let (worker, mut input) = B::mpsc::<Sequenced>(&load.with_senders(SENDERS));
             workers.push(worker);
             spawn(Box::new(move || {
                 loop {
@@ -333,25 +242,25 @@ struct Counting<S> {
     workers: Vec<S>,
 }
 
-impl<T: Message, S: Sender<Sequenced<T>>> Sender<T> for Counting<S> {
+impl<S: Sender<Sequenced>> Sender for Counting<S> {
     #[inline]
-    fn send(&mut self, value: T) -> Result<(), Closed> {
+    fn send(&mut self, value: u64) -> Result<(), Closed> {
         // Relaxed: the counter publishes no other data.
         let seq = self.next.fetch_add(1, Relaxed);
-        self.workers[hash(value.key()) % WORKERS].send(Sequenced { seq, value })
+        self.workers[hash(value) % WORKERS].send((seq, value))
     }
 }
 
-struct Sorting<R, T> {
+struct Sorting<R> {
     from: R,
     /// Messages that have overtaken an earlier one. Nothing limits their number.
-    early: BinaryHeap<Reverse<(u64, T)>>,
+    early: BinaryHeap<Reverse<Sequenced>>,
     last: u64,
 }
 
-impl<T: Message + Ord, R: Receiver<Sequenced<T>>> OrderedReceiver<T> for Sorting<R, T> {
+impl<R: Receiver<Sequenced>> OrderedReceiver for Sorting<R> {
     #[inline]
-    fn recv(&mut self) -> Result<(u64, T), Closed> {
+    fn recv(&mut self) -> Result<Sequenced, Closed> {
         self.last += 1;
         if let Some(&Reverse(first)) = self.early.peek()
             && first.0 == self.last
@@ -360,7 +269,7 @@ impl<T: Message + Ord, R: Receiver<Sequenced<T>>> OrderedReceiver<T> for Sorting
             return Ok(first);
         }
         loop {
-            let Sequenced { seq, value } = self.from.recv()?;
+            let (seq, value) = self.from.recv()?;
             if seq == self.last {
                 return Ok((seq, value));
             }

@@ -6,20 +6,19 @@ use arc_swap::Guard;
 use tokio::sync::watch;
 
 use super::{Closed, Contender, waiting};
-use crate::message::Message;
 
 /// A state with one publisher and some readers, which can skip values.
 pub(crate) trait State: Contender {
-    fn state<T: Message>(&self, readers: usize) -> (impl Publisher<T>, Vec<impl Reader<T>>);
+    fn state(&self, readers: usize) -> (impl Publisher, Vec<impl Reader>);
 }
 
-pub(crate) trait Publisher<T>: Send + 'static {
-    fn publish(&mut self, state: T) -> Result<(), Closed>;
+pub(crate) trait Publisher: Send + 'static {
+    fn publish(&mut self, state: u64) -> Result<(), Closed>;
 }
 
-pub(crate) trait Reader<T>: Send + 'static {
+pub(crate) trait Reader: Send + 'static {
     /// Waits until there is a value that this reader has not yet read, and returns the newest one.
-    fn changed(&mut self) -> Result<T, Closed>;
+    fn changed(&mut self) -> Result<u64, Closed>;
 }
 
 /// tokio's watch, used from threads. The readers poll for a while before they sleep.
@@ -27,24 +26,24 @@ pub(crate) trait Reader<T>: Send + 'static {
 pub(crate) struct TokioWatch;
 
 impl State for TokioWatch {
-    fn state<T: Message>(&self, readers: usize) -> (impl Publisher<T>, Vec<impl Reader<T>>) {
-        let publisher = watch::Sender::new(T::of(0));
+    fn state(&self, readers: usize) -> (impl Publisher, Vec<impl Reader>) {
+        let publisher = watch::Sender::new(0_u64);
         let readers = (0..readers).map(|_| publisher.subscribe()).collect::<Vec<_>>();
         (publisher, readers)
     }
 }
 
-impl<T: Message> Publisher<T> for watch::Sender<T> {
+impl Publisher for watch::Sender<u64> {
     #[inline]
-    fn publish(&mut self, state: T) -> Result<(), Closed> {
+    fn publish(&mut self, state: u64) -> Result<(), Closed> {
         self.send_replace(state);
         Ok(())
     }
 }
 
-impl<T: Message> Reader<T> for watch::Receiver<T> {
+impl Reader for watch::Receiver<u64> {
     #[inline]
-    fn changed(&mut self) -> Result<T, Closed> {
+    fn changed(&mut self) -> Result<u64, Closed> {
         // After the publisher has gone, `has_changed` does not tell whether there is an unread
         // value.
         let is_new = waiting::spin_briefly(|| match self.has_changed() {
@@ -63,31 +62,31 @@ impl<T: Message> Reader<T> for watch::Receiver<T> {
 pub(crate) struct ArcSwap;
 
 /// The cell, and the value that was read last.
-struct PollingReader<T> {
-    cell: Arc<arc_swap::ArcSwap<T>>,
-    seen: Arc<T>,
+struct PollingReader {
+    cell: Arc<arc_swap::ArcSwap<u64>>,
+    seen: Arc<u64>,
 }
 
 impl State for ArcSwap {
-    fn state<T: Message>(&self, readers: usize) -> (impl Publisher<T>, Vec<impl Reader<T>>) {
-        let cell = Arc::new(arc_swap::ArcSwap::from_pointee(T::of(0)));
+    fn state(&self, readers: usize) -> (impl Publisher, Vec<impl Reader>) {
+        let cell = Arc::new(arc_swap::ArcSwap::from_pointee(0));
         let reader = |_| PollingReader { cell: cell.clone(), seen: cell.load_full() };
         let readers = (0..readers).map(reader).collect::<Vec<_>>();
         (cell, readers)
     }
 }
 
-impl<T: Message> Publisher<T> for Arc<arc_swap::ArcSwap<T>> {
+impl Publisher for Arc<arc_swap::ArcSwap<u64>> {
     #[inline]
-    fn publish(&mut self, state: T) -> Result<(), Closed> {
+    fn publish(&mut self, state: u64) -> Result<(), Closed> {
         self.store(Arc::new(state));
         Ok(())
     }
 }
 
-impl<T: Message> Reader<T> for PollingReader<T> {
+impl Reader for PollingReader {
     #[inline]
-    fn changed(&mut self) -> Result<T, Closed> {
+    fn changed(&mut self) -> Result<u64, Closed> {
         let Self { cell, seen } = self;
         // `seen` keeps the last value alive, so no new value can have its address.
         *seen = waiting::spin_until(|| {

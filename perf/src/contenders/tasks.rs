@@ -5,75 +5,70 @@ use crossfire::{AsyncRx, AsyncTx, MAsyncTx, mpsc, spsc};
 use rapidfire::mpsc as rapidfire_mpsc;
 use tokio::sync::{mpsc as tokio_mpsc, oneshot};
 
-use super::channels::{Crossfire, Flume, Kanal, Rapidfire, TokioMpsc};
+use super::channels::{Crossfire, Rapidfire};
 use super::mainspring::Mainspring;
 use super::{Closed, Contender};
+use crate::load::Load;
 use crate::message::Message;
-
-/// What a task can send.
-pub(crate) trait Item: Send + Unpin + 'static {}
-impl<T: Send + Unpin + 'static> Item for T {}
 
 /// One way to carry messages between tasks.
 pub(crate) trait Tasks: Contender {
-    type Tx<T: Item>: TaskSender<T> + Clone;
-    type Rx<T: Item>: TaskReceiver<T>;
+    type Tx<T: Message>: TaskSender<T> + Clone;
+    type Rx<T: Message>: TaskReceiver<T>;
 
-    fn mpsc<T: Item>(&self, capacity: usize) -> (Self::Tx<T>, Self::Rx<T>);
+    fn mpsc<T: Message>(&self, load: &Load) -> (Self::Tx<T>, Self::Rx<T>);
 
-    fn spsc<T: Item>(
+    fn spsc<T: Message>(
         &self,
-        capacity: usize,
+        load: &Load,
     ) -> (impl TaskSender<T> + use<T, Self>, impl TaskReceiver<T> + use<T, Self>) {
-        self.mpsc(capacity)
+        self.mpsc(load)
     }
 
     /// A channel that all clones of its sender share. Only mainspring has another sender for that.
-    fn shared<T: Item>(
+    fn shared<T: Message>(
         &self,
-        capacity: usize,
+        load: &Load,
     ) -> (impl TaskSender<T> + Clone + use<T, Self>, Self::Rx<T>) {
-        self.mpsc(capacity)
+        self.mpsc(load)
     }
 
     /// A channel for one answer. Contenders without one use tokio's `oneshot`.
-    fn reply<T: Message>(
-        &self,
-    ) -> (impl TaskReply<T> + use<T, Self>, impl TaskAnswer<T> + use<T, Self>) {
+    fn reply(&self) -> (impl TaskReply + use<Self>, impl TaskAnswer + use<Self>) {
         oneshot::channel()
     }
 }
 
 /// Sends messages. Waits while there is no free slot.
-pub(crate) trait TaskSender<T>: Send + 'static {
+pub(crate) trait TaskSender<T = u64>: Send + 'static {
     fn send(&mut self, value: T) -> impl Future<Output = Result<(), Closed>> + Send;
 }
 
 /// Receives messages. Waits while there are none.
-pub(crate) trait TaskReceiver<T>: Send + 'static {
+pub(crate) trait TaskReceiver<T = u64>: Send + 'static {
     fn recv(&mut self) -> impl Future<Output = Result<T, Closed>> + Send;
 }
 
 /// Answers the request that carries it.
-pub(crate) trait TaskReply<T>: Item {
-    fn send(self, value: T) -> Result<(), Closed>;
+pub(crate) trait TaskReply: Message {
+    fn send(self, value: u64) -> Result<(), Closed>;
 }
 
-pub(crate) trait TaskAnswer<T>: Send + 'static {
-    fn wait(self) -> impl Future<Output = Result<T, Closed>> + Send;
+pub(crate) trait TaskAnswer: Send + 'static {
+    fn wait(self) -> impl Future<Output = Result<u64, Closed>> + Send;
 }
 
 /// Implements both ends by the crate's calls. `$value` turns a received result into an `Option<T>`.
 macro_rules! ends {
     ($tx:ty, $send:expr, $rx:ty, $recv:expr, $value:expr) => {
-        impl<T: Item> TaskSender<T> for $tx {
+        impl<T: Message> TaskSender<T> for $tx {
             #[inline]
             async fn send(&mut self, value: T) -> Result<(), Closed> {
                 $send(self, value).await.map_err(|_| Closed)
             }
         }
 
-        impl<T: Item> TaskReceiver<T> for $rx {
+        impl<T: Message> TaskReceiver<T> for $rx {
             #[inline]
             async fn recv(&mut self) -> Result<T, Closed> {
                 $value($recv(self).await).ok_or(Closed)
@@ -86,11 +81,11 @@ macro_rules! ends {
 macro_rules! peer {
     ($peer:ty, $module:ident::{$bounded:ident, $send:ident, $recv:ident}, $value:expr) => {
         impl Tasks for $peer {
-            type Tx<T: Item> = $module::Sender<T>;
-            type Rx<T: Item> = $module::Receiver<T>;
+            type Tx<T: Message> = $module::Sender<T>;
+            type Rx<T: Message> = $module::Receiver<T>;
 
-            fn mpsc<T: Item>(&self, capacity: usize) -> (Self::Tx<T>, Self::Rx<T>) {
-                $module::$bounded(capacity)
+            fn mpsc<T: Message>(&self, load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
+                $module::$bounded(load.shared_capacity())
             }
         }
 
@@ -102,7 +97,16 @@ macro_rules! peer {
 pub(crate) struct AsyncChannel;
 
 #[derive(Default)]
+pub(crate) struct Flume;
+
+#[derive(Default)]
+pub(crate) struct Kanal;
+
+#[derive(Default)]
 pub(crate) struct Tachyonix;
+
+#[derive(Default)]
+pub(crate) struct TokioMpsc;
 
 peer!(AsyncChannel, async_channel::{bounded, send, recv}, Result::ok);
 peer!(Flume, flume::{bounded, send_async, recv_async}, Result::ok);
@@ -110,47 +114,47 @@ peer!(Rapidfire, rapidfire_mpsc::{bounded, send, recv}, Result::ok);
 peer!(Tachyonix, tachyonix::{channel, send, recv}, Result::ok);
 peer!(TokioMpsc, tokio_mpsc::{channel, send, recv}, std::convert::identity);
 
-impl<T: Message> TaskReply<T> for oneshot::Sender<T> {
+impl TaskReply for oneshot::Sender<u64> {
     #[inline]
-    fn send(self, value: T) -> Result<(), Closed> {
+    fn send(self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
     }
 }
 
-impl<T: Message> TaskAnswer<T> for oneshot::Receiver<T> {
+impl TaskAnswer for oneshot::Receiver<u64> {
     #[inline]
-    async fn wait(self) -> Result<T, Closed> {
+    async fn wait(self) -> Result<u64, Closed> {
         self.await.map_err(|_| Closed)
     }
 }
 
 impl Tasks for Kanal {
-    type Tx<T: Item> = kanal::AsyncSender<T>;
-    type Rx<T: Item> = kanal::AsyncReceiver<T>;
+    type Tx<T: Message> = kanal::AsyncSender<T>;
+    type Rx<T: Message> = kanal::AsyncReceiver<T>;
 
-    fn mpsc<T: Item>(&self, capacity: usize) -> (Self::Tx<T>, Self::Rx<T>) {
-        kanal::bounded_async(capacity)
+    fn mpsc<T: Message>(&self, load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
+        kanal::bounded_async(load.shared_capacity())
     }
 }
 
 ends!(kanal::AsyncSender<T>, Self::send, kanal::AsyncReceiver<T>, Self::recv, Result::ok);
 
 impl Tasks for Crossfire {
-    type Tx<T: Item> = MAsyncTx<mpsc::Array<T>>;
-    type Rx<T: Item> = AsyncRx<mpsc::Array<T>>;
+    type Tx<T: Message> = MAsyncTx<mpsc::Array<T>>;
+    type Rx<T: Message> = AsyncRx<mpsc::Array<T>>;
 
-    fn mpsc<T: Item>(&self, capacity: usize) -> (Self::Tx<T>, Self::Rx<T>) {
-        mpsc::bounded_async(capacity)
+    fn mpsc<T: Message>(&self, load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
+        mpsc::bounded_async(load.shared_capacity())
     }
 
-    fn spsc<T: Item>(
+    fn spsc<T: Message>(
         &self,
-        capacity: usize,
+        load: &Load,
     ) -> (impl TaskSender<T> + use<T>, impl TaskReceiver<T> + use<T>) {
-        spsc::bounded_async::<T>(capacity)
+        spsc::bounded_async::<T>(load.shared_capacity())
     }
 
-    fn reply<T: Message>(&self) -> (impl TaskReply<T> + use<T>, impl TaskAnswer<T> + use<T>) {
+    fn reply(&self) -> (impl TaskReply + use<>, impl TaskAnswer + use<>) {
         crossfire::oneshot::oneshot()
     }
 }
@@ -158,38 +162,35 @@ impl Tasks for Crossfire {
 ends!(MAsyncTx<mpsc::Array<T>>, AsyncTx::send, AsyncRx<mpsc::Array<T>>, Self::recv, Result::ok);
 ends!(AsyncTx<spsc::Array<T>>, Self::send, AsyncRx<spsc::Array<T>>, Self::recv, Result::ok);
 
-impl<T: Message> TaskReply<T> for TxOneshot<T> {
+impl TaskReply for TxOneshot<u64> {
     #[inline]
-    fn send(self, value: T) -> Result<(), Closed> {
+    fn send(self, value: u64) -> Result<(), Closed> {
         Self::send(self, value);
         Ok(())
     }
 }
 
-impl<T: Message> TaskAnswer<T> for RxOneshot<T> {
+impl TaskAnswer for RxOneshot<u64> {
     #[inline]
-    async fn wait(self) -> Result<T, Closed> {
+    async fn wait(self) -> Result<u64, Closed> {
         self.await.map_err(|_| Closed)
     }
 }
 
 impl Tasks for Mainspring {
-    type Tx<T: Item> = mainspring::Sender<T>;
-    type Rx<T: Item> = mainspring::Receiver<T>;
+    type Tx<T: Message> = mainspring::Sender<T>;
+    type Rx<T: Message> = mainspring::Receiver<T>;
 
-    fn mpsc<T: Item>(&self, _capacity: usize) -> (Self::Tx<T>, Self::Rx<T>) {
+    fn mpsc<T: Message>(&self, _: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
         self.0.channel()
     }
 
-    fn shared<T: Item>(
-        &self,
-        _capacity: usize,
-    ) -> (impl TaskSender<T> + Clone + use<T>, Self::Rx<T>) {
+    fn shared<T: Message>(&self, _: &Load) -> (impl TaskSender<T> + Clone + use<T>, Self::Rx<T>) {
         let (sender, receiver) = self.0.channel();
         (sender.into_shared(), receiver)
     }
 
-    fn reply<T: Message>(&self) -> (impl TaskReply<T> + use<T>, impl TaskAnswer<T> + use<T>) {
+    fn reply(&self) -> (impl TaskReply + use<>, impl TaskAnswer + use<>) {
         self.0.reply()
     }
 }
@@ -202,23 +203,23 @@ ends!(
     |received| Result::ok(received).map(|(_, value)| value)
 );
 
-impl<T: Item> TaskSender<T> for mainspring::SharedSender<T> {
+impl<T: Message> TaskSender<T> for mainspring::SharedSender<T> {
     #[inline]
     async fn send(&mut self, value: T) -> Result<(), Closed> {
         self.send_async(value).await.map_err(|_| Closed)
     }
 }
 
-impl<T: Message> TaskReply<T> for mainspring::Reply<T> {
+impl TaskReply for mainspring::Reply<u64> {
     #[inline]
-    fn send(self, value: T) -> Result<(), Closed> {
+    fn send(self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
     }
 }
 
-impl<T: Message> TaskAnswer<T> for mainspring::Answer<T> {
+impl TaskAnswer for mainspring::Answer<u64> {
     #[inline]
-    async fn wait(self) -> Result<T, Closed> {
+    async fn wait(self) -> Result<u64, Closed> {
         self.await.map(|(_, value)| value).map_err(|_| Closed)
     }
 }

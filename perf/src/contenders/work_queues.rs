@@ -4,66 +4,48 @@ use std::iter;
 
 use fanring::mpmc;
 
-use super::channels::{Crossbeam, Fanring, Kanal, receiver};
+use super::channels::{Crossbeam, Fanring, receiver};
 use super::mainspring::Mainspring;
-use super::{Closed, GROUP_SIZE, Receiver, SENDERS, Sender, WorkQueue};
+use super::{Closed, GROUP_SIZE, Many, Receiver, SENDERS, Sender, WorkQueue};
 use crate::failure::{Failure, Result};
 use crate::load::Load;
 use crate::message::Message;
 
-fn cloned<S: Clone, R: Clone>((sender, receiver): (S, R)) -> Result<(Vec<S>, Vec<R>)> {
+fn cloned<S: Clone, R: Clone>((sender, receiver): (S, R)) -> Many<S, R> {
     Ok((vec![sender; SENDERS], vec![receiver; GROUP_SIZE]))
 }
 
 impl WorkQueue for Mainspring {
-    fn work_queue<T: Message>(
-        &self,
-        _: &Load,
-    ) -> Result<(Vec<impl Sender<T>>, Vec<impl Receiver<T>>)> {
-        let (sender, receiver) = self.0.channel::<T>();
+    fn work_queue(&self, _: &Load) -> Many<impl Sender, impl Receiver> {
+        let (sender, receiver) = self.0.channel();
         cloned((sender, receiver.into_shared()))
     }
 }
 
-impl<T: Message> Receiver<T> for mainspring::SharedReceiver<T> {
+impl Receiver for mainspring::SharedReceiver<u64> {
     #[inline]
-    fn recv(&mut self) -> Result<T, Closed> {
+    fn recv(&mut self) -> Result<u64, Closed> {
         Self::recv(self).map(|(_, value)| value).map_err(|_| Closed)
     }
 }
 
 impl WorkQueue for Crossbeam {
-    fn work_queue<T: Message>(
-        &self,
-        load: &Load,
-    ) -> Result<(Vec<impl Sender<T>>, Vec<impl Receiver<T>>)> {
-        cloned(crossbeam_channel::bounded::<T>(load.capacity))
-    }
-}
-
-impl WorkQueue for Kanal {
-    fn work_queue<T: Message>(
-        &self,
-        load: &Load,
-    ) -> Result<(Vec<impl Sender<T>>, Vec<impl Receiver<T>>)> {
-        cloned(kanal::bounded::<T>(load.capacity))
+    fn work_queue(&self, load: &Load) -> Many<impl Sender, impl Receiver> {
+        cloned(crossbeam_channel::bounded(load.shared_capacity()))
     }
 }
 
 impl WorkQueue for Fanring {
-    fn work_queue<T: Message>(
-        &self,
-        load: &Load,
-    ) -> Result<(Vec<impl Sender<T>>, Vec<impl Receiver<T>>)> {
-        let (sender, receiver) = mpmc::channel::<T>(load.capacity);
+    fn work_queue(&self, load: &Load) -> Many<impl Sender, impl Receiver> {
+        let (sender, receiver) = mpmc::channel(load.capacity);
         let senders: Option<_> = iter::repeat_with(|| sender.try_clone()).take(SENDERS).collect();
         Ok((senders.ok_or(Failure::Closed)?, vec![receiver; GROUP_SIZE]))
     }
 }
 
-impl<T: Message> Sender<T> for mpmc::Sender<T> {
+impl Sender for mpmc::Sender<u64> {
     #[inline]
-    fn send(&mut self, value: T) -> Result<(), Closed> {
+    fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
     }
 }

@@ -10,11 +10,12 @@
 
 use std::ops::Range;
 
-use super::{Figures, Load, MESSAGE, flow, per};
+use super::{Load, flow, per};
 use crate::contenders::actors::{TaskBroadcast, TaskMerge, TaskQueue};
 use crate::contenders::tasks::{TaskReceiver, TaskSender};
-use crate::message::{Expected, Message, values};
-use crate::task_group::{RuntimeKind, TaskGroup};
+use crate::failure::Result;
+use crate::message::{Expected, values};
+use crate::task_group::{RuntimeKind::TwoWorkers, TaskGroup};
 use crate::thread_group::Timed;
 
 /// The number of clients, or of chat rooms.
@@ -23,12 +24,12 @@ const WORKERS: usize = 4;
 const ROOM_SIZE: usize = 8;
 
 /// An actor reads two channels. Its client asks on each in turn, and waits for the answer.
-pub(super) fn merge_tasks<C: TaskMerge, T: Message>(load: &Load, on: RuntimeKind) -> Figures {
+pub(super) fn merge_tasks<C: TaskMerge>(load: &Load) -> Result<f64> {
     let (contender, each) = (C::open(load)?, load.messages_each(COPIES));
-    let mut tasks = TaskGroup::new(COPIES, load.spin_up, on)?;
+    let mut tasks = TaskGroup::new(COPIES, load.spin_up, TwoWorkers)?;
     for client in 0..COPIES {
-        let (requests, at_actor) = contender.merge::<T>(load.capacity)?;
-        let (answers, at_client) = contender.mpsc::<T>(load.capacity);
+        let (requests, at_actor) = contender.merge(load)?;
+        let (answers, at_client) = contender.mpsc(load);
         spawn_server(&mut tasks, at_actor, answers);
         spawn_client(&mut tasks, requests, at_client, values(client, each));
     }
@@ -36,12 +37,12 @@ pub(super) fn merge_tasks<C: TaskMerge, T: Message>(load: &Load, on: RuntimeKind
 }
 
 /// Workers share a receiver of jobs, and a sender of answers. Their client waits for one job after the other.
-pub(super) fn workers<C: TaskQueue, T: Message>(load: &Load, on: RuntimeKind) -> Figures {
+pub(super) fn workers<C: TaskQueue>(load: &Load) -> Result<f64> {
     let (contender, each) = (C::open(load)?, load.messages_each(COPIES));
-    let mut tasks = TaskGroup::new(COPIES, load.spin_up, on)?;
+    let mut tasks = TaskGroup::new(COPIES, load.spin_up, TwoWorkers)?;
     for client in 0..COPIES {
-        let (jobs, at_workers) = contender.queue::<T>(load.capacity);
-        let (answers, at_client) = contender.shared::<T>(load.capacity);
+        let (jobs, at_workers) = contender.queue(load);
+        let (answers, at_client) = contender.shared(load);
         for _ in 0..WORKERS {
             spawn_server(&mut tasks, at_workers.clone(), answers.clone());
         }
@@ -51,10 +52,10 @@ pub(super) fn workers<C: TaskQueue, T: Message>(load: &Load, on: RuntimeKind) ->
 }
 
 /// Spawns a task that sends each request back, until its client has gone. It does not wait for the start.
-fn spawn_server<T: Message>(
+fn spawn_server(
     tasks: &mut TaskGroup<()>,
-    mut requests: impl TaskReceiver<T>,
-    mut answers: impl TaskSender<T>,
+    mut requests: impl TaskReceiver,
+    mut answers: impl TaskSender,
 ) {
     tasks.spawn(async move |_| {
         while let Ok(request) = requests.recv().await {
@@ -65,24 +66,24 @@ fn spawn_server<T: Message>(
 }
 
 /// Spawns a task that sends these values by its senders in turn, and waits for the answer to each.
-fn spawn_client<T: Message, const SENDERS: usize>(
+fn spawn_client<const SENDERS: usize>(
     tasks: &mut TaskGroup<()>,
-    mut requests: [impl TaskSender<T>; SENDERS],
-    mut answers: impl TaskReceiver<T>,
+    mut requests: [impl TaskSender; SENDERS],
+    mut answers: impl TaskReceiver,
     values: Range<u64>,
 ) {
-    let expected = Expected::of::<T>([values.clone()]);
+    let expected = Expected::of([values.clone()]);
     tasks.spawn(async move |start| {
         for sender in &mut requests {
-            sender.send(T::of(flow::WARM_UP)).await?;
+            sender.send(flow::WARM_UP).await?;
             answers.recv().await?;
         }
         let began = start.wait().await;
 
         let mut sum = 0_u64;
         for (turn, value) in values.enumerate() {
-            requests[turn % SENDERS].send(T::of(value)).await?;
-            sum = sum.wrapping_add(answers.recv().await?.checksum());
+            requests[turn % SENDERS].send(value).await?;
+            sum = sum.wrapping_add(answers.recv().await?);
         }
         expected.check(sum)?;
         Ok(Timed::until_now(began, ()))
@@ -90,11 +91,11 @@ fn spawn_client<T: Message, const SENDERS: usize>(
 }
 
 /// Each member of a room reads all lines, and writes the next one when it is its turn. A line counts as one message.
-pub(super) fn chat<C: TaskBroadcast, T: Message>(load: &Load, on: RuntimeKind) -> Figures {
+pub(super) fn chat<C: TaskBroadcast>(load: &Load) -> Result<f64> {
     let (contender, each) = (C::open(load)?, load.messages_each(COPIES));
-    let mut tasks = TaskGroup::new(COPIES * ROOM_SIZE, load.spin_up, on)?;
+    let mut tasks = TaskGroup::new(COPIES * ROOM_SIZE, load.spin_up, TwoWorkers)?;
     for room in 0..COPIES {
-        let members = contender.members::<T>(load.capacity, ROOM_SIZE);
+        let members = contender.members(load, ROOM_SIZE);
         for (index, (sender, receiver)) in members.into_iter().enumerate() {
             spawn_member(&mut tasks, index, sender, receiver, values(room, each));
         }
@@ -102,16 +103,16 @@ pub(super) fn chat<C: TaskBroadcast, T: Message>(load: &Load, on: RuntimeKind) -
     join(tasks, each, load)
 }
 
-fn spawn_member<T: Message>(
+fn spawn_member(
     tasks: &mut TaskGroup<()>,
     index: usize,
-    mut sender: impl TaskSender<T>,
-    mut receiver: impl TaskReceiver<T>,
+    mut sender: impl TaskSender,
+    mut receiver: impl TaskReceiver,
     lines: Range<u64>,
 ) {
-    let expected = Expected::of::<T>([lines.clone()]);
+    let expected = Expected::of([lines.clone()]);
     tasks.spawn(async move |start| {
-        sender.send(T::of(flow::WARM_UP)).await?;
+        sender.send(flow::WARM_UP).await?;
         for _ in 0..ROOM_SIZE {
             receiver.recv().await?;
         }
@@ -120,9 +121,9 @@ fn spawn_member<T: Message>(
         let mut sum = 0_u64;
         for (turn, line) in lines.enumerate() {
             if turn % ROOM_SIZE == index {
-                sender.send(T::of(line)).await?;
+                sender.send(line).await?;
             }
-            sum = sum.wrapping_add(receiver.recv().await?.checksum());
+            sum = sum.wrapping_add(receiver.recv().await?);
         }
         expected.check(sum)?;
         Ok(Timed::until_now(began, ()))
@@ -130,7 +131,7 @@ fn spawn_member<T: Message>(
 }
 
 /// Waits for the tasks, and returns the time for one message. Each copy has had `each` messages.
-fn join(tasks: TaskGroup<()>, each: u64, load: &Load) -> Figures {
+fn join(tasks: TaskGroup<()>, each: u64, load: &Load) -> Result<f64> {
     let (took, _) = tasks.join(load.timeout())?;
-    Ok(vec![per(MESSAGE, took, each * COPIES as u64)])
+    Ok(per(took, each * COPIES as u64))
 }

@@ -6,17 +6,18 @@
 //! ```
 //!
 //! A `membarrier` call interrupts each core that runs a thread of the process. Timers and the host
-//! interrupt the bystander, too. A peer's figure shows how much that is.
+//! interrupt the bystander, too. The run without `membarrier` shows how much that is.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Figures, Load, flow, per};
+use super::{Load, flow, per};
 use crate::affinity::{self, pin};
 use crate::contenders::{Pair, Sender};
-use crate::message::{Expected, Message, values};
+use crate::failure::Result;
+use crate::message::{Expected, values};
 use crate::thread_group::ThreadGroup;
 
 /// Long enough for the receiver to fall asleep.
@@ -26,11 +27,11 @@ const PAUSE: Duration = Duration::from_micros(150);
 /// A longer one is the time slice of another thread.
 const GAP_MIN: Duration = Duration::from_nanos(250);
 
-pub(super) fn bystander<C: Pair, T: Message>(load: &Load) -> Figures {
+pub(super) fn bystander<C: Pair>(load: &Load) -> Result<f64> {
     let contender = C::open(load)?;
-    let (mut sender, mut receiver) = contender.pair::<T>(load)?;
+    let (mut sender, mut receiver) = contender.pair(load)?;
     let values = values(0, load.messages_each(1));
-    let expected = Expected::of::<T>([values.clone()]);
+    let expected = Expected::of([values.clone()]);
     let cores = affinity::allowed()?;
     let (first_core, last_core) = (cores[0], cores[cores.len() - 1]);
     let over = Arc::new(AtomicBool::new(false));
@@ -46,7 +47,7 @@ pub(super) fn bystander<C: Pair, T: Message>(load: &Load) -> Figures {
         barrier.measure(|| {
             for value in values {
                 thread::sleep(PAUSE);
-                sender.send(T::of(value))?;
+                sender.send(value)?;
             }
             Ok(Duration::ZERO)
         })
@@ -62,7 +63,7 @@ pub(super) fn bystander<C: Pair, T: Message>(load: &Load) -> Figures {
     })?;
     let (_, lost) = threads.join(load.timeout() + 10 * PAUSE * expected.count as u32)?;
     // A ratio needs a figure above zero.
-    Ok(vec![per("lost", GAP_MIN + lost.iter().sum::<Duration>(), expected.count)])
+    Ok(per(GAP_MIN + lost.iter().sum::<Duration>(), expected.count))
 }
 
 /// Returns the time in which the thread did not run.

@@ -6,24 +6,24 @@
 use std::iter;
 use std::ops::Range;
 
-use super::{BATCH_RECEIVED, Figures, Load, MESSAGE, per};
+use super::{BATCH_RECEIVED, Load, per};
 use crate::contenders::{Receiver, Sender};
 use crate::failure::Result;
-use crate::message::{Expected, Message, values};
+use crate::message::{Expected, values};
 use crate::thread_group::ThreadGroup;
 
 /// The message that is sent before the start.
 pub(super) const WARM_UP: u64 = 0;
 
 /// Measures the time for one message from these senders to this receiver.
-pub(super) fn stream<T: Message>(
-    senders: Vec<impl Sender<T>>,
-    receiver: impl Receiver<T>,
+pub(super) fn stream(
+    senders: Vec<impl Sender>,
+    receiver: impl Receiver,
     load: &Load,
-) -> Figures {
+) -> Result<f64> {
     let count = senders.len();
     let ranges = (0..count).map(|index| values(index, load.messages_each(count)));
-    let expected = Expected::of::<T>(ranges.clone());
+    let expected = Expected::of(ranges.clone());
     let mut threads = ThreadGroup::new(count + 1, load.spin_up);
     for (sender, values) in senders.into_iter().zip(ranges) {
         spawn_sender(&mut threads, sender, values, load)?;
@@ -33,48 +33,44 @@ pub(super) fn stream<T: Message>(
 }
 
 /// Waits for the threads, and returns the time for one of their messages.
-pub(super) fn join(threads: ThreadGroup<()>, messages: u64, load: &Load) -> Figures {
+pub(super) fn join(threads: ThreadGroup<()>, messages: u64, load: &Load) -> Result<f64> {
     let (took, _) = threads.join(load.timeout())?;
-    Ok(vec![per(MESSAGE, took, messages)])
+    Ok(per(took, messages))
 }
 
 /// Spawns a thread that sends these values.
-pub(super) fn spawn_sender<T: Message>(
+pub(super) fn spawn_sender(
     threads: &mut ThreadGroup<()>,
-    mut sender: impl Sender<T>,
+    mut sender: impl Sender,
     values: Range<u64>,
     load: &Load,
 ) -> Result<()> {
     let batch = load.batch;
     threads.spawn("sender", move |barrier| {
-        sender.send(T::of(WARM_UP))?;
+        sender.send(WARM_UP)?;
         barrier.measure_start(|| send(&mut sender, values, batch))
     })
 }
 
 /// Sends these values in batches, or one by one if `batch` is 1.
 #[inline]
-pub(super) fn send<T: Message>(
-    sender: &mut impl Sender<T>,
-    values: Range<u64>,
-    batch: usize,
-) -> Result<()> {
+pub(super) fn send(sender: &mut impl Sender, values: Range<u64>, batch: usize) -> Result<()> {
     if batch == 1 {
         for value in values {
-            sender.send(T::of(value))?;
+            sender.send(value)?;
         }
     } else {
         for values in batches(values, batch) {
-            sender.send_batch(values.map(T::of))?;
+            sender.send_batch(values)?;
         }
     }
     Ok(())
 }
 
 /// Spawns a thread that receives the expected messages, after one warm-up message from each sender.
-pub(super) fn spawn_receiver<T: Message>(
+pub(super) fn spawn_receiver(
     threads: &mut ThreadGroup<()>,
-    mut receiver: impl Receiver<T>,
+    mut receiver: impl Receiver,
     senders: usize,
     expected: Expected,
     load: &Load,
@@ -89,19 +85,19 @@ pub(super) fn spawn_receiver<T: Message>(
 }
 
 /// Receives all expected messages, and checks their sum.
-pub(super) fn receive<T: Message>(
-    receiver: &mut impl Receiver<T>,
+pub(super) fn receive(
+    receiver: &mut impl Receiver,
     mut expected: Expected,
     batch: usize,
 ) -> Result<()> {
     let mut sum = 0_u64;
     if batch == 1 {
         for _ in 0..expected.count {
-            sum = sum.wrapping_add(receiver.recv()?.checksum());
+            sum = sum.wrapping_add(receiver.recv()?);
         }
     } else {
         while expected.count > 0 {
-            let add = |message: T| sum = sum.wrapping_add(message.checksum());
+            let add = |message| sum = sum.wrapping_add(message);
             expected.subtract(receiver.recv_batch(BATCH_RECEIVED, add)?)?;
         }
     }

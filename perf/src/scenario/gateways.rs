@@ -6,12 +6,12 @@
 //! ```
 
 use super::singles::{InTurn, on_one_thread};
-use super::{BATCH_RECEIVED, Figures, Load, MESSAGE, flow, per, tasks, trips};
+use super::{BATCH_RECEIVED, Load, flow, per, tasks, trips};
 use crate::contenders::gateways::{Gateways, Stamped, TaskGateways, Way};
 use crate::contenders::singles::Inputs;
 use crate::contenders::{Receiver, Sender};
 use crate::failure::{Failure, Result};
-use crate::message::{Expected, Message, values};
+use crate::message::{Expected, values};
 use crate::task_group::RuntimeKind;
 use crate::thread_group::ThreadGroup;
 
@@ -27,23 +27,23 @@ pub(super) enum Reading {
 }
 
 /// With one gateway and two channels, this is the README's program.
-pub(super) fn gateways<C: Gateways, T: Message>(
+pub(super) fn gateways<C: Gateways>(
     load: &Load,
     gateways: usize,
     channels: usize,
     way: Way,
     reading: Reading,
-) -> Figures {
+) -> Result<f64> {
     let contender = C::open(load)?;
-    let (senders, mut inputs) = contender.gateways::<T>(load, gateways, channels, way)?;
+    let (senders, mut inputs) = contender.gateways(load, gateways, channels, way)?;
     let ranges = (0..gateways).map(|nth| values(nth, load.messages_each(gateways)));
-    let expected = Expected::of::<T>(ranges.clone());
+    let expected = Expected::of(ranges.clone());
 
     let mut threads = ThreadGroup::new(gateways + 1, load.spin_up);
     for (senders, values) in senders.into_iter().zip(ranges) {
         let mut senders = InTurn::new(senders);
         threads.spawn("sender", move |barrier| {
-            (0..WARM_UPS).try_for_each(|_| senders.send(T::of(flow::WARM_UP)))?;
+            (0..WARM_UPS).try_for_each(|_| senders.send(flow::WARM_UP))?;
             barrier.measure_start(|| {
                 flow::send(&mut senders, values, 1)?;
                 // The senders outlive the run. A select could report a closed channel while another has messages.
@@ -55,42 +55,39 @@ pub(super) fn gateways<C: Gateways, T: Message>(
         inputs.read(WARM_UPS * gateways as u64, 1, drop)?;
         barrier.measure(|| {
             let mut sum = 0_u64;
-            let add = |message: T| sum = sum.wrapping_add(message.checksum());
+            let add = |message| sum = sum.wrapping_add(message);
             inputs.read(expected.count, reading as usize, add)?;
             expected.check(sum).map(|()| None)
         })
     })?;
     let (took, _senders) = threads.join(load.timeout())?;
-    Ok(vec![per(MESSAGE, took, expected.count)])
+    Ok(per(took, expected.count))
 }
 
 /// Tasks send on two channels in turn, and one task reads their merge.
-pub(super) fn gateway_tasks<C: TaskGateways, T: Message>(
-    load: &Load,
-    way: Way,
-    on: RuntimeKind,
-) -> Figures {
+pub(super) fn gateway_tasks<C: TaskGateways>(load: &Load, way: Way) -> Result<f64> {
     let contender = C::open(load)?;
-    let (senders, receiver) = contender.task_gateways::<T>(load, way)?;
+    let lanes = if way == Way::Shared { 1 } else { TASKS };
+    let (senders, receiver) = contender.task_gateways(&load.with_senders(lanes), way)?;
     let senders = vec![InTurn::new(senders.into()); TASKS];
-    tasks::streams(vec![(senders, receiver)], load, on)
+    tasks::streams(vec![(senders, receiver)], load, RuntimeKind::TwoWorkers)
 }
 
 /// One sender and one receiver, without a merge.
-pub(super) fn stamped<C: Stamped, T: Message>(load: &Load) -> Figures {
+pub(super) fn stamped<C: Stamped>(load: &Load) -> Result<f64> {
     let contender = C::open(load)?;
-    let (senders, receiver) = contender.stamped::<T>(load, 1)?;
+    let (senders, receiver) = contender.stamped(load, 1)?;
     flow::stream(senders, receiver, load)
 }
 
 /// A gateway asks on two channels in turn, and waits for each answer, which is stamped too.
-pub(super) fn stamped_trip<C, T: Message>(load: &Load) -> Figures
+pub(super) fn stamped_trip<C>(load: &Load) -> Result<f64>
 where
-    C: Stamped + Gateways<Inputs<T>: Receiver<T>>,
+    C: Stamped + Gateways<Inputs: Receiver>,
 {
     let contender = C::open(load)?;
-    let (requests, at_server) = contender.gateways::<T>(load, 1, 2, Way::Own)?;
-    let (answers, at_client) = contender.stamped::<T>(load, 1)?;
+    let (requests, at_server) = contender.gateways(load, 1, 2, Way::Own)?;
+    let (answers, at_client) = contender.stamped(load, 1)?;
     trips::there_and_back(
         (InTurn::new(only(requests)?), at_server),
         (only(answers)?, at_client),
@@ -99,19 +96,21 @@ where
 }
 
 /// On one thread, many senders send one message each, and then their receiver reads all.
-pub(super) fn stamped_crowd<C: Stamped, T: Message>(load: &Load, crowd: usize) -> Figures {
+pub(super) fn stamped_crowd<C: Stamped>(load: &Load, crowd: usize) -> Result<f64> {
     let contender = C::open(load)?;
-    let (mut senders, mut receiver) = contender.stamped::<T>(load, crowd)?;
+    let (mut senders, mut receiver) = contender.stamped(load, crowd)?;
     let (rounds, crowd) = (load.messages_each(crowd), crowd as u64);
-    let expected = Expected::of::<T>([values(0, crowd)]);
+    let expected = Expected::of([values(0, crowd)]);
     let mut round = move || {
         senders
             .iter_mut()
             .zip(values(0, crowd))
-            .try_for_each(|(sender, value)| sender.send(T::of(value)))?;
+            .try_for_each(|(sender, value)| sender.send(value))?;
         flow::receive(&mut receiver, expected, 1)
     };
-    on_one_thread(&Load { messages: rounds * crowd, ..*load }, move |run| {
+    let mut load = *load;
+    load.messages = rounds * crowd;
+    on_one_thread(&load, move |run| {
         (0..WARM_UPS.min(rounds)).try_for_each(|_| round())?;
         run.barrier.measure(|| (0..rounds).try_for_each(|_| round()))
     })

@@ -1,12 +1,13 @@
-//! A mesh of actors: each task has a sender to each other task of its graph, and passes on the tokens that it gets.
+//! A mesh of actors: each task has a sender to each other task of its graph, and passes on the token when it gets it.
 //!
 //! A token is a number that says how many hops it has left. A hash of that number chooses the next task. So it is known
 //! beforehand which tokens each task has to get, and the task ends when it has them.
 
-use super::tasks::Clones;
-use super::{Figures, Load, MESSAGE, flow, per};
+use super::{Load, flow, per};
+use crate::contenders::Clones;
 use crate::contenders::tasks::{TaskReceiver, TaskSender, Tasks};
-use crate::message::{Expected, Message};
+use crate::failure::Result;
+use crate::message::Expected;
 use crate::task_group::{RuntimeKind, TaskGroup};
 use crate::thread_group::Timed;
 
@@ -16,62 +17,40 @@ const TASKS: usize = 13;
 /// The bits of a token that count its hops. The others tell the tokens apart.
 const HOPS: u64 = u32::MAX as u64;
 
-/// The setting says how many tokens each graph has.
-pub(super) fn mesh<C: Tasks, T: Message>(
-    load: &Load,
-    tokens: [usize; 2],
-    clones: Clones,
-    on: RuntimeKind,
-) -> Figures {
-    // Two tasks must not wait for each other's free slots.
-    let tokens = tokens[load.setting];
-    let capacity = load.capacity.max(tokens).max(TASKS);
-    let contender = C::open(&Load { capacity, ..*load })?;
+/// Each graph has one token, so no channel fills.
+pub(super) fn mesh<C: Tasks>(load: &Load, clones: Clones) -> Result<f64> {
+    let contender = C::open(load)?;
     match clones {
-        Clones::Lanes => run(|| contender.mpsc::<T>(capacity), tokens, load, on),
-        Clones::Shared => run(|| contender.shared::<T>(capacity), tokens, load, on),
+        Clones::Lanes => run(|| contender.mpsc(load), load),
+        Clones::Shared => run(|| contender.shared(load), load),
     }
 }
 
-fn run<T: Message, S: TaskSender<T> + Clone, R: TaskReceiver<T>>(
+fn run<S: TaskSender + Clone, R: TaskReceiver>(
     channel: impl Fn() -> (S, R),
-    tokens: usize,
     load: &Load,
-    on: RuntimeKind,
-) -> Figures {
-    let hops = load.messages_each(GRAPHS * tokens).min(HOPS);
-    let mut tasks = TaskGroup::new(GRAPHS * TASKS, load.spin_up, on)?;
+) -> Result<f64> {
+    let hops = load.messages_each(GRAPHS).min(HOPS);
+    let mut tasks = TaskGroup::new(GRAPHS * TASKS, load.spin_up, RuntimeKind::TwoWorkers)?;
     for graph in 0..GRAPHS {
-        let tokens = (graph * tokens..(graph + 1) * tokens).map(|id| (id as u64) << 32 | hops);
+        let token = (graph as u64) << 32 | hops;
         let (senders, receivers): (Vec<_>, Vec<_>) = (0..TASKS).map(|_| channel()).unzip();
-        let plans = plan::<T>(tokens);
-        for (at, (receiver, plan)) in receivers.into_iter().zip(plans).enumerate() {
-            spawn(&mut tasks, at, senders.clone(), receiver, plan);
+        for (at, (receiver, expected)) in receivers.into_iter().zip(plan(token)).enumerate() {
+            spawn(&mut tasks, at, senders.clone(), receiver, (at == 0).then_some(token), expected);
         }
     }
     let (took, _) = tasks.join(load.timeout())?;
-    Ok(vec![per(MESSAGE, took, hops * (GRAPHS * tokens) as u64)])
+    Ok(per(took, hops * GRAPHS as u64))
 }
 
-/// What one task has to do.
-#[derive(Clone, Default)]
-struct Plan {
-    /// The tokens with which it begins.
-    first: Vec<u64>,
-    expected: Expected,
-}
-
-fn plan<T: Message>(tokens: impl Iterator<Item = u64>) -> Vec<Plan> {
-    let mut plans = vec![Plan::default(); TASKS];
-    for (nth, first) in tokens.enumerate() {
-        let (mut at, mut token) = (nth % TASKS, first);
-        plans[at].first.push(first);
-        while let Some(hop) = hop(at, token) {
-            (at, token) = hop;
-            plans[at].expected.add::<T>(token);
-        }
+/// Returns what each task has to get of a token that starts at the first task.
+fn plan(mut token: u64) -> [Expected; TASKS] {
+    let (mut expected, mut at) = ([Expected::default(); TASKS], 0);
+    while let Some(hop) = hop(at, token) {
+        (at, token) = hop;
+        expected[at].add(token);
     }
-    plans
+    expected
 }
 
 /// Returns the task that gets a token next, and the token with one hop less. None if it has no hop left.
@@ -81,31 +60,32 @@ fn hop(at: usize, token: u64) -> Option<(usize, u64)> {
     (token & HOPS > 0).then(|| ((at + 1 + dice as usize % (TASKS - 1)) % TASKS, token - 1))
 }
 
-fn spawn<T: Message>(
+fn spawn(
     tasks: &mut TaskGroup<()>,
     at: usize,
-    mut senders: Vec<impl TaskSender<T>>,
-    mut receiver: impl TaskReceiver<T>,
-    Plan { first, expected }: Plan,
+    mut senders: Vec<impl TaskSender>,
+    mut receiver: impl TaskReceiver,
+    first: Option<u64>,
+    expected: Expected,
 ) {
     tasks.spawn(async move |start| {
         for sender in &mut senders {
-            sender.send(T::of(flow::WARM_UP)).await?;
+            sender.send(flow::WARM_UP).await?;
         }
         for _ in 0..TASKS {
             receiver.recv().await?;
         }
         let began = start.wait().await;
 
-        for (to, token) in first.into_iter().filter_map(|token| hop(at, token)) {
-            senders[to].send(T::of(token)).await?;
+        if let Some((to, token)) = first.and_then(|token| hop(at, token)) {
+            senders[to].send(token).await?;
         }
         let mut sum = 0_u64;
         for _ in 0..expected.count {
             let message = receiver.recv().await?;
-            sum = sum.wrapping_add(message.checksum());
-            if let Some((to, token)) = hop(at, message.key()) {
-                senders[to].send(T::of(token)).await?;
+            sum = sum.wrapping_add(message);
+            if let Some((to, token)) = hop(at, message) {
+                senders[to].send(token).await?;
             }
         }
         expected.check(sum)?;

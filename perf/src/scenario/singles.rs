@@ -5,22 +5,23 @@
 
 use std::time::Duration;
 
-use super::{Figures, Load, flow, trips};
-use crate::contenders::singles::{Chain, Inputs, Members, MergeMany, OpenGroup, Watched};
+use super::{Load, flow, trips};
+use crate::contenders::gateways::{Gateways, Way};
+use crate::contenders::singles::{Chain, Inputs, Members, OpenGroup, Watched};
 use crate::contenders::tasks::TaskSender;
 use crate::contenders::{Closed, FanIn, Pair, Polled, Receiver, Sender};
 use crate::failure::{Failure, Result, check};
-use crate::message::{Expected, Message, values};
+use crate::message::{Expected, values};
 use crate::thread_group::{StartBarrier, ThreadGroup, TimedResult};
 
 /// Messages before the start: enough for each sender of a scenario to send some.
 const WARM_UPS: u64 = 64;
 
 /// Two senders take turns, and the receiver uses the call that blocks.
-pub(super) fn two_senders<C: FanIn, T: Message>(load: &Load) -> Figures {
+pub(super) fn two_senders<C: FanIn>(load: &Load) -> Result<f64> {
     let contender = C::open(load)?;
-    let (address, mut receiver) = contender.receiver::<T>(load)?;
-    let mut senders = InTurn::new(vec![contender.sender(&address)?, contender.sender(&address)?]);
+    let (sender, mut receiver) = contender.channel(load)?;
+    let mut senders = InTurn::new(vec![sender; 2]);
     on_one_thread(load, move |run| {
         run.measure(|message| {
             senders.send(message)?;
@@ -30,9 +31,9 @@ pub(super) fn two_senders<C: FanIn, T: Message>(load: &Load) -> Figures {
 }
 
 /// The receiver polls, and publishes its progress.
-pub(super) fn progress<C: Watched, T: Message>(load: &Load) -> Figures {
+pub(super) fn progress<C: Watched>(load: &Load) -> Result<f64> {
     let contender = C::open(load)?;
-    let (mut sender, mut receiver) = contender.watched::<T>(load);
+    let (mut sender, mut receiver) = contender.watched(load);
     on_one_thread(load, move |run| {
         run.measure(|message| {
             sender.send(message)?;
@@ -42,9 +43,9 @@ pub(super) fn progress<C: Watched, T: Message>(load: &Load) -> Figures {
 }
 
 /// The receiver polls by the call that also reports the clock. A peer has no clock.
-pub(super) fn events<C: Pair, T: Message>(load: &Load) -> Figures {
+pub(super) fn events<C: Pair>(load: &Load) -> Result<f64> {
     let contender = C::open(load)?;
-    let (mut sender, mut receiver) = contender.pair::<T>(load)?;
+    let (mut sender, mut receiver) = contender.pair(load)?;
     on_one_thread(load, move |run| {
         run.measure(|message| {
             sender.send(message)?;
@@ -54,10 +55,10 @@ pub(super) fn events<C: Pair, T: Message>(load: &Load) -> Figures {
 }
 
 /// The senders of several channels take turns, and the receiver waits for a message of any channel.
-pub(super) fn merge_of<C: MergeMany, T: Message>(load: &Load, channels: usize) -> Figures {
+pub(super) fn merge_of<C: Gateways>(load: &Load, channels: usize) -> Result<f64> {
     let contender = C::open(load)?;
-    let (senders, mut inputs) = contender.merge_many::<T>(load, channels)?;
-    let mut senders = InTurn::new(senders);
+    let (senders, mut inputs) = contender.gateways(load, 1, channels, Way::Plain)?;
+    let mut senders = InTurn::new(senders.into_iter().flatten().collect());
     on_one_thread(load, move |run| {
         let mut receive = inputs.reader();
         run.measure(|message| {
@@ -68,9 +69,9 @@ pub(super) fn merge_of<C: MergeMany, T: Message>(load: &Load, channels: usize) -
 }
 
 /// Each member of a group polls for each message.
-pub(super) fn polled_broadcast<C: OpenGroup, T: Message>(load: &Load, members: usize) -> Figures {
+pub(super) fn polled_broadcast<C: OpenGroup>(load: &Load, members: usize) -> Result<f64> {
     let contender = C::open(load)?;
-    let (mut sender, group) = contender.open_group::<T>(load);
+    let (mut sender, group) = contender.open_group(load);
     let mut members: Vec<_> = (0..members).map(|_| group.join()).collect();
     on_one_thread(load, move |run| {
         run.measure(|message| {
@@ -81,9 +82,9 @@ pub(super) fn polled_broadcast<C: OpenGroup, T: Message>(load: &Load, members: u
 }
 
 /// For each message, a visitor joins a group, receives the message, and leaves. The other members receive it, too.
-pub(super) fn group_visit<C: OpenGroup, T: Message>(load: &Load, members: usize) -> Figures {
+pub(super) fn group_visit<C: OpenGroup>(load: &Load, members: usize) -> Result<f64> {
     let contender = C::open(load)?;
-    let (mut sender, group) = contender.open_group::<T>(load);
+    let (mut sender, group) = contender.open_group(load);
     let mut members: Vec<_> = (0..members).map(|_| group.join_skipping()).collect();
     on_one_thread(load, move |run| {
         run.measure(|message| {
@@ -96,9 +97,9 @@ pub(super) fn group_visit<C: OpenGroup, T: Message>(load: &Load, members: usize)
 }
 
 /// The stages poll for each message, in their order.
-pub(super) fn polled_stages<C: Chain, T: Message>(load: &Load, stages: usize) -> Figures {
+pub(super) fn polled_stages<C: Chain>(load: &Load, stages: usize) -> Result<f64> {
     let contender = C::open(load)?;
-    let (mut sender, mut stages) = contender.chain::<T>(load, stages)?;
+    let (mut sender, mut stages) = contender.chain(load, stages)?;
     on_one_thread(load, move |run| {
         run.measure(|message| {
             sender.send(message)?;
@@ -108,9 +109,9 @@ pub(super) fn polled_stages<C: Chain, T: Message>(load: &Load, stages: usize) ->
 }
 
 /// A message passes a stage on another thread, and then a stage on the thread of its sender. Both stages poll.
-pub(super) fn stage_trip<C: Chain, T: Message>(load: &Load) -> Figures {
+pub(super) fn stage_trip<C: Chain>(load: &Load) -> Result<f64> {
     let contender = C::open(load)?;
-    let (sender, stages) = contender.chain::<T>(load, 2)?;
+    let (sender, stages) = contender.chain(load, 2)?;
     let stages = <[_; 2]>::try_from(stages).map_err(|_| Failure::set_up("a stage is missing"))?;
     let [first, second] = stages.map(Polled);
     trips::there_and_back((sender, first), (NoAnswer, second), load)
@@ -119,9 +120,9 @@ pub(super) fn stage_trip<C: Chain, T: Message>(load: &Load) -> Figures {
 /// The sender of a stage's answer. It sends nothing, because the next stage gets the message anyway.
 struct NoAnswer;
 
-impl<T> Sender<T> for NoAnswer {
+impl Sender for NoAnswer {
     #[inline]
-    fn send(&mut self, _: T) -> Result<(), Closed> {
+    fn send(&mut self, _: u64) -> Result<(), Closed> {
         Ok(())
     }
 }
@@ -148,26 +149,26 @@ impl<S> InTurn<S> {
     }
 }
 
-impl<T, S: Sender<T>> Sender<T> for InTurn<S> {
+impl<S: Sender> Sender for InTurn<S> {
     #[inline]
-    fn send(&mut self, value: T) -> Result<(), Closed> {
+    fn send(&mut self, value: u64) -> Result<(), Closed> {
         self.next().send(value)
     }
 }
 
-impl<T, S: TaskSender<T>> TaskSender<T> for InTurn<S> {
+impl<S: TaskSender> TaskSender for InTurn<S> {
     #[inline]
-    fn send(&mut self, value: T) -> impl Future<Output = Result<(), Closed>> + Send {
+    fn send(&mut self, value: u64) -> impl Future<Output = Result<(), Closed>> + Send {
         self.next().send(value)
     }
 }
 
 /// Polls each receiver once, and checks that it has the message that was sent. Returns that message.
 #[inline]
-fn poll_each<T: Message>(receivers: &mut [impl Receiver<T>], sent: T) -> Result<T> {
+fn poll_each(receivers: &mut [impl Receiver], sent: u64) -> Result<u64> {
     for receiver in receivers {
         let received = receiver.try_recv().ok_or(Failure::Closed)?;
-        check("sum", sent.checksum(), received.checksum())?;
+        check("sum", sent, received)?;
     }
     Ok(sent)
 }
@@ -176,7 +177,7 @@ fn poll_each<T: Message>(receivers: &mut [impl Receiver<T>], sent: T) -> Result<
 pub(super) fn on_one_thread(
     load: &Load,
     work: impl FnOnce(Run<'_>) -> TimedResult<()> + Send + 'static,
-) -> Figures {
+) -> Result<f64> {
     let messages = load.messages_each(1);
     let mut threads = ThreadGroup::new(1, Duration::ZERO);
     threads.spawn("both", move |barrier| work(Run { barrier, messages }))?;
@@ -191,17 +192,17 @@ pub(super) struct Run<'a> {
 
 impl Run<'_> {
     /// Measures `pass`, which sends a message and returns it as it was received.
-    fn measure<T: Message>(self, mut pass: impl FnMut(T) -> Result<T>) -> TimedResult<()> {
+    pub(super) fn measure(self, mut pass: impl FnMut(u64) -> Result<u64>) -> TimedResult<()> {
         for _ in 0..WARM_UPS {
-            pass(T::of(flow::WARM_UP))?;
+            pass(flow::WARM_UP)?;
         }
 
         let values = values(0, self.messages);
-        let expected = Expected::of::<T>([values.clone()]);
+        let expected = Expected::of([values.clone()]);
         self.barrier.measure(|| {
             let mut sum = 0_u64;
             for value in values {
-                sum = sum.wrapping_add(pass(T::of(value))?.checksum());
+                sum = sum.wrapping_add(pass(value)?);
             }
             expected.check(sum)
         })

@@ -5,62 +5,46 @@
 
 use std::time::Instant;
 
-use super::{Figures, Load, MESSAGE, flow, per, trips};
+use super::trips::{self, Times};
+use super::{Load, flow, per};
+use crate::contenders::Clones;
 use crate::contenders::tasks::{TaskAnswer, TaskReceiver, TaskReply, TaskSender, Tasks};
-use crate::failure::check;
-use crate::message::{Expected, Message, values};
+use crate::failure::{Result, check};
+use crate::message::{Expected, values};
 use crate::task_group::{RuntimeKind, TaskGroup};
 use crate::thread_group::Timed;
 
-/// What the clones of mainspring's sender are. A peer has one kind of sender.
-#[derive(Clone, Copy)]
-pub(super) enum Clones {
-    /// A `Sender` with a lane of its own.
-    Lanes,
-    /// A `SharedSender`.
-    Shared,
-}
-
 /// Some tasks send to one task.
-pub(super) fn task_stream<C: Tasks, T: Message>(
-    load: &Load,
-    senders: usize,
-    on: RuntimeKind,
-) -> Figures {
+pub(super) fn task_stream<C: Tasks>(load: &Load, senders: usize, on: RuntimeKind) -> Result<f64> {
     let contender = C::open(load)?;
     if senders == 1 {
-        let (sender, receiver) = contender.spsc::<T>(load.capacity);
+        let (sender, receiver) = contender.spsc(load);
         return streams(vec![(vec![sender], receiver)], load, on);
     }
-    let (sender, receiver) = contender.mpsc::<T>(load.capacity);
+    let (sender, receiver) = contender.mpsc(&load.with_senders(senders));
     streams(vec![(vec![sender; senders], receiver)], load, on)
 }
 
-/// Fifty receivers with ten senders each. The setting gives the capacity.
-pub(super) fn funnels<C: Tasks, T: Message>(
-    load: &Load,
-    capacities: [usize; 4],
-    clones: Clones,
-    on: RuntimeKind,
-) -> Figures {
+/// Fifty receivers with ten senders each.
+pub(super) fn funnels<C: Tasks>(load: &Load, clones: Clones) -> Result<f64> {
     fn funnels_of<S: Clone, R>(channel: impl Fn() -> (S, R)) -> Vec<(Vec<S>, R)> {
         (0..50).map(|_| channel()).map(|(sender, receiver)| (vec![sender; 10], receiver)).collect()
     }
 
-    let capacity = capacities[load.setting];
-    let contender = C::open(&Load { capacity, ..*load })?;
+    let load = &load.with_capacity(16).with_senders(clones.lanes(10));
+    let (contender, on) = (C::open(load)?, RuntimeKind::TwoWorkers);
     match clones {
-        Clones::Lanes => streams(funnels_of(|| contender.mpsc::<T>(capacity)), load, on),
-        Clones::Shared => streams(funnels_of(|| contender.shared::<T>(capacity)), load, on),
+        Clones::Lanes => streams(funnels_of(|| contender.mpsc(load)), load, on),
+        Clones::Shared => streams(funnels_of(|| contender.shared(load)), load, on),
     }
 }
 
 /// Measures the time for one message over these channels.
-pub(super) fn streams<T: Message>(
-    channels: Vec<(Vec<impl TaskSender<T>>, impl TaskReceiver<T>)>,
+pub(super) fn streams(
+    channels: Vec<(Vec<impl TaskSender>, impl TaskReceiver)>,
     load: &Load,
     on: RuntimeKind,
-) -> Figures {
+) -> Result<f64> {
     let senders: usize = channels.iter().map(|(senders, _)| senders.len()).sum();
     let each = load.messages_each(senders);
     let mut tasks = TaskGroup::new(senders + channels.len(), load.spin_up, on)?;
@@ -68,25 +52,25 @@ pub(super) fn streams<T: Message>(
         spawn_stream(&mut tasks, senders, receiver, each);
     }
     let (took, _) = tasks.join(load.timeout())?;
-    Ok(vec![per(MESSAGE, took, each * senders as u64)])
+    Ok(per(took, each * senders as u64))
 }
 
 /// Spawns the tasks of one channel. Each sender sends `each` messages.
-fn spawn_stream<T: Message>(
+fn spawn_stream(
     tasks: &mut TaskGroup<()>,
-    senders: Vec<impl TaskSender<T>>,
-    mut receiver: impl TaskReceiver<T>,
+    senders: Vec<impl TaskSender>,
+    mut receiver: impl TaskReceiver,
     each: u64,
 ) {
     let count = senders.len();
     let ranges = (0..count).map(|index| values(index, each));
-    let expected = Expected::of::<T>(ranges.clone());
+    let expected = Expected::of(ranges.clone());
     for (mut sender, values) in senders.into_iter().zip(ranges) {
         tasks.spawn(async move |start| {
-            sender.send(T::of(flow::WARM_UP)).await?;
+            sender.send(flow::WARM_UP).await?;
             let began = start.wait().await;
             for value in values {
-                sender.send(T::of(value)).await?;
+                sender.send(value).await?;
             }
             Ok(Timed::start_only(began, ()))
         });
@@ -98,7 +82,7 @@ fn spawn_stream<T: Message>(
         let began = start.wait().await;
         let mut sum = 0_u64;
         for _ in 0..expected.count {
-            sum = sum.wrapping_add(receiver.recv().await?.checksum());
+            sum = sum.wrapping_add(receiver.recv().await?);
         }
         expected.check(sum)?;
         Ok(Timed::until_now(began, ()))
@@ -114,40 +98,40 @@ macro_rules! round_trips {
         let warm_up = trips::warm_up(trips);
         let mut tasks = TaskGroup::new(2, $load.spin_up, $on)?;
         tasks.spawn(async move |start| {
-            let mut trips_ns = trips::histogram()?;
-            for $question in (0..warm_up).map(T::of) {
-                check("sum", $question.checksum(), $client.checksum())?;
+            let mut times = Times::new();
+            for $question in 0..warm_up {
+                check("answer", $question, $client)?;
             }
             let start = start.wait().await;
             let mut began = start;
-            for $question in (0..trips).map(T::of) {
-                check("sum", $question.checksum(), $client.checksum())?;
+            for $question in warm_up..trips {
+                check("answer", $question, $client)?;
                 let ended = Instant::now();
-                trips_ns.saturating_record((ended - began).as_nanos() as u64);
+                times.record(ended - began);
                 began = ended;
             }
-            Ok(Timed::until_now(start, Some(trips_ns)))
+            Ok(Timed::until_now(start, Some(times.ns_at(0.5))))
         });
         tasks.spawn(async move |start| {
             for _ in 0..warm_up {
                 $server;
             }
             let start = start.wait().await;
-            for _ in 0..trips {
+            for _ in warm_up..trips {
                 $server;
             }
             Ok(Timed::until_now(start, None))
         });
         let (_, found) = tasks.join($load.timeout())?;
-        Ok(trips::figures(&trips::only(found)?, trips::TRIPS))
+        trips::only(found)
     }};
 }
 
 /// The answer comes over a second channel.
-pub(super) fn request_reply<C: Tasks, T: Message>(load: &Load, on: RuntimeKind) -> Figures {
+pub(super) fn request_reply<C: Tasks>(load: &Load, on: RuntimeKind) -> Result<f64> {
     let contender = C::open(load)?;
-    let (mut request, mut at_server) = contender.spsc::<T>(load.capacity);
-    let (mut reply, mut at_client) = contender.spsc::<T>(load.capacity);
+    let (mut request, mut at_server) = contender.spsc(load);
+    let (mut reply, mut at_client) = contender.spsc(load);
     round_trips!(
         load,
         on,
@@ -160,14 +144,14 @@ pub(super) fn request_reply<C: Tasks, T: Message>(load: &Load, on: RuntimeKind) 
 }
 
 /// The answer comes over a one-shot channel that the request carries.
-pub(super) fn ask<C: Tasks, T: Message>(load: &Load, on: RuntimeKind) -> Figures {
+pub(super) fn ask<C: Tasks>(load: &Load, on: RuntimeKind) -> Result<f64> {
     let contender = C::open(load)?;
-    let (mut request, mut at_server) = contender.spsc(load.capacity);
+    let (mut request, mut at_server) = contender.spsc(load);
     round_trips!(
         load,
         on,
         |question| {
-            let (reply, answer) = contender.reply::<T>();
+            let (reply, answer) = contender.reply();
             request.send((question, reply)).await?;
             answer.wait().await?
         },

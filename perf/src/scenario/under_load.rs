@@ -20,12 +20,11 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use hdrhistogram::Histogram;
-
-use super::{Figures, Load, flow, trips};
+use super::trips::{self, Times};
+use super::{Load, flow};
 use crate::contenders::{Pair, Receiver, Sender};
 use crate::failure::{Failure, Result};
-use crate::message::{Expected, Message, values};
+use crate::message::{Expected, values};
 use crate::thread_group::ThreadGroup;
 
 /// For each recorded message, 1 / `LEAD_IN` come first without being recorded.
@@ -33,14 +32,6 @@ const LEAD_IN: u64 = 10;
 
 /// The receiver records at most one latency for this much of the schedule.
 const SAMPLE_NS: f64 = 350.0;
-
-const LATENCIES: trips::Quantiles = &[
-    ("latency p50", 0.5),
-    ("latency p90", 0.9),
-    ("latency p99", 0.99),
-    ("latency p99.9", 0.999),
-    ("latency p99.99", 0.9999),
-];
 
 /// The time at which each message is due.
 #[derive(Clone, Copy)]
@@ -56,13 +47,11 @@ impl Schedule {
     }
 }
 
-/// Sends at a rate. `millions` has the messages a second by setting, the highest last. All settings
-/// take the same time.
-pub(super) fn under_load<C: Pair, T: Message>(load: &Load, millions: [f64; 4]) -> Figures {
+/// Sends so many million messages a second, and returns a quantile of their latencies.
+pub(super) fn under_load<C: Pair>(load: &Load, quantile: f64, rate: f64) -> Result<f64> {
     let contender = C::open(load)?;
-    let (mut sender, mut receiver) = contender.pair::<T>(load)?;
-    let (rate, highest) = (millions[load.setting], millions[millions.len() - 1]);
-    let counted = (load.messages_each(1) as f64 * rate / highest).max(10.0) as u64;
+    let (mut sender, mut receiver) = contender.pair(load)?;
+    let counted = load.messages.max(LEAD_IN);
     let lead_in = counted / LEAD_IN;
     let count = lead_in + counted;
     let schedule = Arc::new(OnceLock::new());
@@ -70,7 +59,7 @@ pub(super) fn under_load<C: Pair, T: Message>(load: &Load, millions: [f64; 4]) -
     let mut threads = ThreadGroup::new(2, load.spin_up);
     let scheduled = schedule.clone();
     threads.spawn("sender", move |barrier| {
-        sender.send(T::of(flow::WARM_UP))?;
+        sender.send(flow::WARM_UP)?;
         barrier.measure_start(|| {
             // The schedule is set before its first message is sent, so the receiver finds it
             // after that message.
@@ -80,23 +69,23 @@ pub(super) fn under_load<C: Pair, T: Message>(load: &Load, millions: [f64; 4]) -
         })
     })?;
     threads.spawn("receiver", move |barrier| {
-        let (mut ignored, mut latencies_ns) = (trips::histogram()?, trips::histogram()?);
+        let (mut ignored, mut latencies) = (Times::new(), Times::new());
         receiver.recv()?;
         barrier.measure(|| {
             let first = receiver.recv()?;
-            Expected::of::<T>([values(0, 1)]).check(first.checksum())?;
+            Expected::of([values(0, 1)]).check(first)?;
             let schedule = *schedule.get().ok_or(Failure::Closed)?;
             receive(&mut receiver, 1..lead_in, schedule, &mut ignored)?;
-            receive(&mut receiver, lead_in..count, schedule, &mut latencies_ns)?;
-            Ok(Some(latencies_ns))
+            receive(&mut receiver, lead_in..count, schedule, &mut latencies)?;
+            Ok(Some(latencies.ns_at(quantile)))
         })
     })?;
     let (_, found) = threads.join(load.timeout())?;
-    Ok(trips::figures(&trips::only(found)?, LATENCIES))
+    trips::only(found)
 }
 
 /// Sends `count` values, each when it is due or as soon after as possible.
-fn send<T: Message>(sender: &mut impl Sender<T>, count: u64, schedule: Schedule) -> Result<()> {
+fn send(sender: &mut impl Sender, count: u64, schedule: Schedule) -> Result<()> {
     let mut now = schedule.start;
     for (nth, value) in (0..).zip(values(0, count)) {
         let due = schedule.due(nth);
@@ -104,28 +93,28 @@ fn send<T: Message>(sender: &mut impl Sender<T>, count: u64, schedule: Schedule)
         while now < due {
             now = Instant::now();
         }
-        sender.send(T::of(value))?;
+        sender.send(value)?;
     }
     Ok(())
 }
 
 /// Receives the values at these positions of the schedule, and records samples of their latencies.
-fn receive<T: Message>(
-    receiver: &mut impl Receiver<T>,
+fn receive(
+    receiver: &mut impl Receiver,
     positions: Range<u64>,
     schedule: Schedule,
-    latencies_ns: &mut Histogram<u64>,
+    latencies: &mut Times,
 ) -> Result<()> {
     let first = values(0, 0).start;
-    let expected = Expected::of::<T>(iter::once(first + positions.start..first + positions.end));
+    let expected = Expected::of(iter::once(first + positions.start..first + positions.end));
     let mut sum = 0_u64;
     let stride = (SAMPLE_NS / schedule.interval_ns).ceil() as u64;
     for part in flow::batches(positions, stride as usize) {
         for _ in part.clone() {
-            sum = sum.wrapping_add(receiver.recv()?.checksum());
+            sum = sum.wrapping_add(receiver.recv()?);
         }
         let latency = Instant::now().saturating_duration_since(schedule.due(part.end - 1));
-        latencies_ns.saturating_record(latency.as_nanos() as u64);
+        latencies.record(latency);
     }
     expected.check(sum)
 }
@@ -142,14 +131,14 @@ mod tests {
         received: u64,
     }
 
-    impl Sender<u64> for TestChannel {
+    impl Sender for TestChannel {
         fn send(&mut self, _value: u64) -> Result<(), Closed> {
             self.sent.push(Instant::now());
             Ok(())
         }
     }
 
-    impl Receiver<u64> for TestChannel {
+    impl Receiver for TestChannel {
         fn recv(&mut self) -> Result<u64, Closed> {
             self.received += 1;
             Ok(values(0, 0).start + self.received - 1)
@@ -172,27 +161,27 @@ mod tests {
     fn latency_counts_from_the_due_time() {
         let start = Instant::now().checked_sub(Duration::from_millis(20)).expect("it runs longer");
         let schedule = Schedule { start, interval_ns: 1_000.0 };
-        let mut latencies_ns = trips::histogram().unwrap();
-        receive(&mut TestChannel::default(), 0..1_000, schedule, &mut latencies_ns).unwrap();
-        assert_eq!(latencies_ns.len(), 1_000);
+        let mut latencies = Times::new();
+        receive(&mut TestChannel::default(), 0..1_000, schedule, &mut latencies).unwrap();
+        assert_eq!(latencies.0.len(), 1_000);
         // The first message was due 20 ms ago, the last one 19 ms ago. A latency from the time of
         // the send would hide this delay.
-        assert!(latencies_ns.min() >= 18_900_000, "{}", latencies_ns.min());
+        assert!(latencies.0.min() >= 18_900_000, "{}", latencies.0.min());
     }
 
     #[test]
     fn at_a_high_rate_each_message_is_received_and_some_are_recorded() {
         let schedule = Schedule { start: Instant::now(), interval_ns: 50.0 };
-        let (mut channel, mut latencies_ns) = (TestChannel::default(), trips::histogram().unwrap());
-        receive(&mut channel, 0..700, schedule, &mut latencies_ns).unwrap();
-        assert_eq!((channel.received, latencies_ns.len()), (700, 100));
+        let (mut channel, mut latencies) = (TestChannel::default(), Times::new());
+        receive(&mut channel, 0..700, schedule, &mut latencies).unwrap();
+        assert_eq!((channel.received, latencies.0.len()), (700, 100));
     }
 
     #[test]
     fn a_message_out_of_order_is_an_error() {
         let schedule = Schedule { start: Instant::now(), interval_ns: 1.0 };
-        let mut latencies_ns = trips::histogram().unwrap();
-        let received = receive(&mut TestChannel::default(), 1..9, schedule, &mut latencies_ns);
+        let mut latencies = Times::new();
+        let received = receive(&mut TestChannel::default(), 1..9, schedule, &mut latencies);
         assert!(matches!(received, Err(Failure::Wrong { .. })));
     }
 }

@@ -14,14 +14,6 @@ use gauge::{Better, Measure, Sample, Tally};
 
 use crate::versions;
 
-/// Arguments of `cargo perf supervise`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    /// How often each contender has its turn.
-    #[arg(long, value_name = "N", default_value_t = 31, value_parser = clap::value_parser!(u32).range(1..=1000))]
-    rounds: u32,
-}
-
 /// How many devices, watchers or restarts one measurement has.
 const COUNT: u32 = 10_000;
 
@@ -42,11 +34,11 @@ const PEERS: Option<Measures> = Some(peers::MEASURES);
 #[cfg(not(feature = "supervise-peers"))]
 const PEERS: Option<Measures> = None;
 
-pub(crate) fn run(args: &Args, out: &mut impl Write) -> io::Result<()> {
+pub(crate) fn run(rounds: usize, out: &mut impl Write) -> io::Result<()> {
     let method =
         format!("Nanoseconds for one of {COUNT} operations on one thread; tasks run on tokio.");
     let mut tally = Tally::new("supervise", method)?;
-    while let Some(round) = tally.next_round(args.rounds as usize) {
+    while let Some(round) = tally.next_round(rounds) {
         for (index, (what, peer)) in SCENARIOS.into_iter().enumerate() {
             let mut sides = vec![("mainspring", mainspring::MEASURES)];
             if let Some(measures) = PEERS {

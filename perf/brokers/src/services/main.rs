@@ -1,4 +1,4 @@
-//! `cargo perf-services`: requests and pools beside NATS, on the loopback interface. The first
+//! `cargo perf services`: requests and pools beside NATS, on the loopback interface. The first
 //! argument is how many rounds, 31 by default.
 //!
 //! ```text

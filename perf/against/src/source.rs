@@ -1,8 +1,8 @@
-//! Builds a program with the library of the checkout, or with that of a commit from the clone's history.
+//! Builds the scenarios with the library of the checkout, or with that of a commit from the clone's history.
 //!
 //! ```text
 //!  target/sources/COMMIT/            the files of a commit
-//!  target/sources/PROGRAM-COMMIT/    a package that joins a program with these files
+//!  target/sources/against-COMMIT/    a package that joins the scenarios with these files
 //!  target/sources/target/            all builds, which share their other dependencies
 //! ```
 //!
@@ -16,38 +16,31 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// One version of the library's source.
 #[derive(Debug)]
-pub struct Source {
+pub(crate) struct Source {
     name: String,
     folder: PathBuf,
 }
 
-/// A program that can be built with several versions of the library.
-#[derive(Debug)]
-pub struct Program<'a> {
-    /// The first word of its package's name.
-    pub name: &'a str,
-    /// The features of the library that it needs.
-    pub features: &'a [&'a str],
-    /// The rest of its manifest, which begins with its other dependencies.
-    pub manifest: &'a str,
-    /// The text of its `main.rs`.
-    pub main: &'a str,
-    /// `release` or `dev`.
-    pub profile: &'a str,
-}
+/// The scenarios are a library, so that a further layout compiles only a `main` of one line.
+const MANIFEST: &str = concat!(
+    concat!("gauge = { path = '", env!("CARGO_MANIFEST_DIR"), "/../gauge' }\n"),
+    "rustix = { version = '1.1', default-features = false, features = ['std', 'thread'] }\n",
+    "serde = { version = '1', features = ['derive'] }\n",
+    "tokio = { version = '1', default-features = false, features = ['rt-multi-thread'] }\n",
+    "[lib]\n",
+    "name = 'scenarios'\n",
+    concat!("path = '", env!("CARGO_MANIFEST_DIR"), "/src/scenarios/lib.rs'\n"),
+);
 
 impl Source {
     /// The files of the checkout, with the changes that are not committed.
-    pub fn checkout() -> Self {
+    pub(crate) fn checkout() -> Self {
         Self { name: "checkout".into(), folder: ROOT.into() }
     }
 
     /// Unpacks a commit, which can have any name that git knows.
-    ///
-    /// # Errors
-    ///
     /// Fails if the clone lacks the commit, or if git or tar fails.
-    pub fn of_commit(commit: &str) -> io::Result<Self> {
+    pub(crate) fn of_commit(commit: &str) -> io::Result<Self> {
         let is_shallow = output_of(git().args(["rev-parse", "--is-shallow-repository"]))? == "true";
         let find = ["rev-parse", "--quiet", "--verify", "--end-of-options"];
         let Ok(hash) = output_of(git().args(find).arg(format!("{commit}^{{commit}}"))) else {
@@ -69,53 +62,44 @@ impl Source {
     }
 
     /// Returns `checkout`, or the first eight digits of the commit.
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    /// Builds the program, and returns its path. The next build of that program with this source replaces the file.
+    /// Builds the scenarios, and returns the path of their program. The next build with this source replaces the file.
     ///
     /// A `layout` is the seed with which the linker shuffles the functions. Only the default linker of Linux on x86-64
     /// can do that; elsewhere, the seed has no effect.
-    ///
-    /// # Errors
-    ///
     /// Fails if the program does not compile. Cargo has printed the reason then.
-    pub fn build(&self, program: &Program<'_>, layout: Option<usize>) -> io::Result<PathBuf> {
-        let Program { name, features, manifest, main, profile } = program;
+    pub(crate) fn build(&self, layout: usize) -> io::Result<PathBuf> {
         // In a shared folder, cargo takes two packages with one name for the same one.
-        let name = format!("{name}-{}", self.name);
+        let name = format!("against-{}", self.name);
         let package = in_target(&name);
         let manifest = format!(
             "package = {{ name = {name:?}, edition = \"2024\" }}\nworkspace = {{}}\n\n[dependencies]\n\
-             mainspring = {{ path = {:?}, features = {features:?} }}\n{manifest}",
+             mainspring = {{ path = {:?}, features = ['journal', 'tokio'] }}\n{MANIFEST}",
             self.folder.canonicalize()?,
         );
         fs::create_dir_all(package.join("src"))?;
         fs::write(package.join("Cargo.toml"), manifest)?;
-        fs::write(package.join("src/main.rs"), main)?;
+        fs::write(package.join("src/main.rs"), "fn main() { scenarios::main() }")?;
         fs::copy(Path::new(ROOT).join("perf/Cargo.lock"), package.join("Cargo.lock"))?;
 
         let mut cargo = Command::new(env!("CARGO"));
-        cargo.args(["rustc", "--quiet", "--bin", &name, "--profile", profile]);
+        cargo.args(["rustc", "--quiet", "--bin", &name, "--release"]);
         cargo.args(["--target-dir", "../target"]).current_dir(package);
-        if let Some(seed) = layout
-            && cfg!(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))
-        {
+        if cfg!(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")) {
             // The seed 0 would be a random one.
-            cargo.arg("--").arg(format!("-Clink-arg=-Wl,--shuffle-sections=.text*={}", seed + 1));
+            cargo.arg("--").arg(format!("-Clink-arg=-Wl,--shuffle-sections=.text*={}", layout + 1));
         }
         output_of(&mut cargo)?;
-        Ok(in_target("target").join(if *profile == "dev" { "debug" } else { profile }).join(name))
+        Ok(in_target("target/release").join(name))
     }
 }
 
 /// Runs a command, and returns what it has printed, without the space around it. Its errors go to stderr.
-///
-/// # Errors
-///
 /// Fails if the command cannot start, or does not succeed.
-pub fn output_of(command: &mut Command) -> io::Result<String> {
+pub(crate) fn output_of(command: &mut Command) -> io::Result<String> {
     let output = command.stderr(Stdio::inherit()).output();
     let program = Path::new(command.get_program()).file_name().unwrap_or_default().display();
     match output {
