@@ -21,7 +21,7 @@ use crate::signals::send_signal;
 use crate::support::drain;
 
 /// The variable that makes this program a process of the service: its life, the URL, and its folder.
-const CHILD: &str = "MAINSPRING_STANDBY_CHILD";
+const CHILD: &str = "MAINSPRING_TEST_ROLE";
 const TEST: &str = "real::faults::no_fault_loses_or_doubles_a_confirmed_record";
 /// So many faults share their servers and their journal.
 const ROUND: usize = 20;
@@ -330,19 +330,19 @@ fn no_fault_loses_or_doubles_a_confirmed_record() {
         };
         return service::run(life.parse().unwrap(), url, folder.as_ref());
     }
-    run_rounds(&FAULTS, "MAINSPRING_FAULTS", 4);
+    run_rounds(&FAULTS, 4);
 }
 
 #[test]
 fn no_partition_loses_or_doubles_a_confirmed_record() {
     if is_in_own_network(&Network::SETUP) {
-        run_rounds(&Partition::ALL.map(Cut), "MAINSPRING_PARTITIONS", 1);
+        run_rounds(&Partition::ALL.map(Cut), 1);
     }
 }
 
-/// Tries as many faults as a variable says, or else the first ones.
-fn run_rounds(kinds: &[Fault], variable: &str, first: usize) {
-    let asked = env::var(variable).ok().map(|it| it.parse().unwrap());
+/// Tries as many faults as `MAINSPRING_FAULTS` says, or else the first ones.
+fn run_rounds(kinds: &[Fault], first: usize) {
+    let asked = env::var("MAINSPRING_FAULTS").ok().map(|it| it.parse().unwrap());
     if !has_server() {
         return assert!(asked.is_none(), "a long run needs a server");
     }
