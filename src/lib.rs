@@ -35,6 +35,10 @@
 //! | publish or watch the latest value | [`Slot`], [`Publisher`], [`Latest`]; [`Cut`] reads many as of one number |
 //! | deliver in an order that is given elsewhere | [`Follower`], [`Forwarder`] |
 //! | store the order on disk, recover from it, replay it | [`journal`] |
+//! | restart threads and tasks that fail | [`supervise`] |
+//! | send topics, requests and jobs to other machines | [nodes][node.md] |
+//! | share the latest state of named objects | [objects][object.md] |
+//! | talk to programs of nanomsg and nng | [sockets][sp.md] |
 //! | choose sizes, and the thread that does the work | [`Engine::builder`], [`Drive`] |
 //! | see which receiver is slow | [`Engine::stats`] |
 //! | end everything in order | [`Engine::close`] |

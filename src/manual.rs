@@ -47,7 +47,7 @@ pub mod tutorial {}
     Sender::send_batch, Sender::send_stamped, Sender::send_timeout, Sender::try_send, Sender::wait_closed,
     SharedBroadcaster, SharedBroadcaster::group, SharedBroadcaster::no_members, SharedBroadcaster::reserve_async,
     SharedPublisher::closed, SharedPublisher::is_closed, SharedPublisher::send_if_modified,
-    SharedPublisher::send_modify, SharedReceiver, SharedSender, SharedSender::capacity, SharedSender::closed,
+    SharedPublisher::send_modify, SharedSender, SharedSender::capacity, SharedSender::closed,
     SharedSender::free_slots, SharedSender::reserve_async, SharedSender::reserve_many_async,
     SharedSender::reserve_owned_async, Slot, Slot::shared_publisher,
 ))]
@@ -93,7 +93,7 @@ pub mod hot_threads {}
 #[cfg_attr(doc, doc = links!(
     Clock::now, Clock::reached, Clock::wait_for, Drive::Callers, Engine::clock, Engine::stats, Event::Clock, Follower,
     Forwarder, Forwarder::advance, Group::join, Group::leave, Merge, Progress, Progress::handled, Progress::now,
-    Progress::reached, Progress::wait_for, Progress::wait_handled, Receiver::behind, Receiver::catch_up,
+    Progress::reached, Progress::wait_for, Progress::wait_handled, Receiver::behind,
     Receiver::caught_up_to, Receiver::handled, Receiver::map_then, Receiver::progress, Receiver::stage, Seq::MAX,
     SharedReceiver, StageEnded,
 ))]

@@ -5,7 +5,7 @@
 //!
 //! **Callbacks** are user code that runs when a mark has its number. The thread that has claimed the number runs them,
 //! after it has done everything else that other threads wait for. So a callback that blocks delays no pass. If there is
-//! a dispatcher thread, it runs them. `board/callbacks.rs` keeps their order.
+//! a dispatcher thread, it runs them, or a thread that waits for a number does. `board/callbacks.rs` keeps their order.
 
 use std::task::{Context, Poll};
 

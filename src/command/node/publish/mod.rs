@@ -75,8 +75,8 @@ pub(crate) struct Args {
     /// retained [default: 1, or 0 with --retain]
     ///
     /// Each worker of a pool counts. The command also waits for all subscribers that already run, and three seconds
-    /// for a silent address of --join. If a member does not answer within --timeout, or else 15 seconds, the command
-    /// names it, goes on, and exits with 1.
+    /// for a silent address of --join, or longer for dozens of them. If a member does not answer within --timeout, or
+    /// else 15 seconds, the command names it, goes on, and exits with 1.
     #[arg(short, long, value_name = "N", value_parser = number(0_usize..))]
     wait_for: Option<usize>,
 
