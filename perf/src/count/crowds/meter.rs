@@ -60,11 +60,21 @@ impl Row {
     /// Counts the part of each round that runs in [`Meter::count`]. The drop of a round's result is not counted.
     pub(super) fn count_part<T>(self, mut round: impl FnMut(Meter) -> Outcome<T>) -> Outcome {
         for index in 0..self.warm_up + self.rounds {
+            if index == self.warm_up {
+                settle_allocator();
+            }
             let meter = Meter { is_on: index >= self.warm_up };
             round(meter).map_err(|error| format!("{}: {error}", self.call))?;
         }
         Ok(end_row(&self)?)
     }
+}
+
+/// Lets glibc sort the blocks that were freed so far, which it does for 10,000 at a time in a later allocation. That
+/// work belongs to the drop of a crowd, and would otherwise count for any row that happens to meet it.
+fn settle_allocator() {
+    let blocks = Vec::from_iter((0..64).map(|nth| Vec::<u8>::with_capacity(4_096 + 16 * nth)));
+    drop(black_box(blocks));
 }
 
 /// Counts calls of one round, unless that round is a warm-up.
