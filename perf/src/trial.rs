@@ -16,10 +16,10 @@ use crate::effort::Effort;
 use crate::failure::Result;
 use crate::scenario::Scenario;
 
-pub(crate) const METHOD: &str = "Nanoseconds for a message of 8 bytes, or the median of a latency. Each sender can \
-    have 1,024 messages on their way to a receiver: a peer whose senders share one channel gets that many slots for \
-    each of them. No thread is pinned. A run lasts from when all threads are ready until the receivers have \
-    everything, and a sum shows that nothing was lost.";
+pub(crate) const METHOD: &str = "Nanoseconds for a message of 8 bytes, or the median of a latency. A lane holds 1,024 \
+    messages unless its row names a size. In a stream, a peer whose senders share one channel gets as many slots as \
+    their lanes would have together. No thread is pinned. A run lasts from when all threads are ready until the \
+    receivers have everything, and a sum shows that nothing was lost.";
 
 /// A scenario, and the peers with which mainspring is compared in it.
 pub(crate) struct Trial {
