@@ -5,7 +5,7 @@ use crate::record::{Comparison, Record};
 /// One comparison of a record.
 #[derive(Debug)]
 pub struct Highlight {
-    /// The name of the measure, which is its text up to a colon.
+    /// The text of the measure, or its name in front of a colon.
     pub name: &'static str,
     /// The contender.
     pub peer: &'static str,
@@ -15,9 +15,9 @@ pub struct Highlight {
 
 impl Highlight {
     pub(crate) fn find_in<'a>(&self, record: &'a Record) -> Option<&'a Comparison> {
-        record.comparisons.iter().find(|it| {
-            it.what.split(':').next() == Some(self.name) && it.peer.as_deref() == Some(self.peer)
-        })
+        let has_name = |what: &str| what == self.name || what.split(':').next() == Some(self.name);
+        let mut all = record.comparisons.iter();
+        all.find(|it| has_name(&it.what) && it.peer.as_deref() == Some(self.peer))
     }
 }
 

@@ -175,6 +175,17 @@ fn the_readme_shows_single_messages_once_they_are_measured_and_names_their_proce
 }
 
 #[test]
+fn a_short_table_finds_a_measure_whose_whole_text_has_a_colon() {
+    let (repository, mut record) = (Repository::new(), engine(&[(9, FAR, 7.31)]));
+    record.head.part = "journal".into();
+    record.comparisons[0].what = "JetStream: one record, µs".into();
+    record.comparisons[0].peer = Some("a plain journal".into());
+    repository.store(&record);
+    repository.write().unwrap();
+    assert!(repository.read("docs/performance.md").contains("JetStream|a plain journal|7.31"));
+}
+
+#[test]
 fn a_figure_of_one_thread_holds_for_both_placements() {
     let mut tally = Tally::new("engine", String::new()).unwrap();
     for (contender, value) in [("mainspring", 400.0), ("peer", 800.0)].repeat(9) {
