@@ -13,16 +13,10 @@ use super::format::{BlockBuffer, Head, Id, SegmentHeader, Time};
 use super::segment::Position;
 use super::shapes::Shape;
 use super::upstream::{Change, Upstream, commit};
+use super::zeros::ZerosAhead;
 use crate::journal::entry::Schema;
 use crate::journal::error::{Error, Result};
 
-/// A sync of a file that grows also has to write its size. So zeros are written ahead of blocks below this size. For a
-/// larger block, writing each byte twice would cost more.
-const SMALL_BLOCK_BYTES: usize = 32 << 10;
-const ZEROS_AHEAD: u64 = 256 << 10;
-/// The zeros are written page by page. A large write can get a large page of the cache, which each sync would write
-/// whole.
-static ZEROS: [u8; 4096] = [0; _];
 const WITNESS_BYTES: usize = 32;
 
 /// The end of a journal, open for writing.
@@ -34,6 +28,7 @@ pub(in crate::journal) struct Appender {
     end: Position,
     /// The size of the file, with the zeros ahead.
     size: u64,
+    zeros: ZerosAhead,
     /// The last bytes before the end.
     witness: Witness,
     head_file: HeadFile,
@@ -58,6 +53,7 @@ impl Appender {
             file,
             end,
             size: end.offset,
+            zeros: ZerosAhead::default(),
             witness,
             head_file,
             upstream: None,
@@ -139,11 +135,10 @@ impl Appender {
         let offset = self.end.offset;
         let witness = Witness::of(offset, bytes);
         self.file.write(offset, bytes)?;
+        self.zeros.note_block(bytes.len());
         if end.offset > self.size {
             self.size = end.offset;
-            if bytes.len() < SMALL_BLOCK_BYTES {
-                self.write_zeros(zeros_end.min(end.offset + ZEROS_AHEAD))?;
-            }
+            self.write_zeros(zeros_end)?;
         }
         self.file.sync()?;
         synced();
@@ -191,16 +186,14 @@ impl Appender {
         }
     }
 
-    fn write_zeros(&mut self, end: u64) -> Result {
-        let page = ZEROS.len() as u64;
-        while self.size < end {
-            let len = (page - self.size % page).min(end - self.size);
-            match self.file.write(self.size, &ZEROS[..len as usize]) {
+    fn write_zeros(&mut self, limit: u64) -> Result {
+        for piece in self.zeros.pieces(self.size..limit) {
+            match self.file.write(self.size, piece) {
                 // The block itself has found space.
                 Err(Error::Full { .. }) => break,
                 written => written?,
             }
-            self.size += len;
+            self.size += piece.len() as u64;
         }
         Ok(())
     }

@@ -50,6 +50,7 @@ mod snapshots;
 mod tools;
 mod upstream;
 mod watch;
+mod zeros;
 
 pub(super) use appender::Appender;
 pub(super) use cursor::Cursor;
