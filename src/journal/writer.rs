@@ -22,6 +22,7 @@ use super::backlogs::Added;
 use super::entry::{RECORD_BYTES_MAX, Record};
 use super::error::{Error, Result};
 use super::files::{Appender, BlockBuffer};
+use super::gathering::Gathering;
 use super::shared::{Request, Shared};
 use super::stats::{SlowSyncs, Stats, Synced};
 use crate::base::log;
@@ -33,8 +34,6 @@ use crate::{Event, Merge, Notice, Seq, StageEnded, TryRecvError};
 
 /// The messages that are taken between two looks at the clock.
 const BATCH_MAX: usize = 1024;
-/// How long a block gathers while the senders keep up with the writer. This bounds the delay of its first record.
-const GATHER_MAX: Duration = Duration::from_millis(5);
 
 /// What the merge of the inputs yields.
 pub(super) enum Input<T> {
@@ -71,6 +70,7 @@ pub(super) struct Writer<T> {
     /// How many requests for a tick were taken.
     ticks: u64,
     slow_syncs: SlowSyncs,
+    gathering: Gathering,
     /// How many of the messages that were taken are not on the disk.
     unstored: u64,
     /// The last number on the disk, unless the inputs were told of it.
@@ -99,6 +99,7 @@ impl<T: Send + 'static> Writer<T> {
             published: 0,
             ticks: 0,
             slow_syncs: SlowSyncs::default(),
+            gathering: Gathering::default(),
             appender: Some(appender),
             codec,
             shared,
@@ -159,7 +160,7 @@ impl<T: Send + 'static> Writer<T> {
 
     /// Waits for an input, and adds it and those behind it to the block.
     fn gather(&mut self, inputs: &mut Merge<Input<T>>) {
-        let mut began = None;
+        let (mut began, limit) = (None, self.gathering.begin_block());
         while self.end.is_none() {
             self.declare(inputs);
             let max @ 1.. = self.allowance().min(BATCH_MAX as u64) as usize else { return };
@@ -192,10 +193,11 @@ impl<T: Send + 'static> Writer<T> {
             if self.is_close_requested {
                 self.end.get_or_insert(Ok(()));
             }
-            if is_single
-                || self.block.has_records() && now() - *began.get_or_insert_with(now) >= GATHER_MAX
-            {
+            if is_single {
                 return;
+            }
+            if self.block.has_records() && now() - *began.get_or_insert_with(now) >= limit {
+                return self.gathering.note_used_up(limit);
             }
         }
     }
@@ -313,6 +315,7 @@ impl<T: Send + 'static> Writer<T> {
         let synced =
             Synced { after: stats.last, last, bytes: self.block.len(), took: ended - began };
         stats.count_sync(synced);
+        self.gathering.note_sync(synced.took);
         self.block.clear();
         self.unstored -= std::mem::take(&mut self.messages_in_block);
         self.undeclared = Some(last);

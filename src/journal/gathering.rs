@@ -1,0 +1,66 @@
+//! How long the writer may gather one block while further messages wait.
+//!
+//! Large blocks need few syncs, but the readers get nothing of a block until all of it is encoded. So the first block
+//! of a burst gathers for half the time of a sync, and the readers work on it while the writer encodes the next one.
+//! For as long as the senders keep up with the writer, each further block gathers twice as long.
+
+use std::time::Duration;
+
+/// Also a fast disk gets no smaller blocks, since each one costs some system calls.
+const GATHER_MIN: Duration = Duration::from_micros(250);
+/// This bounds the delay of a block's first record.
+const GATHER_MAX: Duration = Duration::from_millis(5);
+
+#[derive(Default)]
+pub(super) struct Gathering {
+    /// How long the last sync has taken. None before the first one.
+    sync: Option<Duration>,
+    /// The time of the last block, if that has used it up.
+    used_up: Duration,
+}
+
+impl Gathering {
+    /// Returns the time that the next block may gather.
+    pub(super) fn begin_block(&mut self) -> Duration {
+        let doubled = 2 * std::mem::take(&mut self.used_up);
+        self.sync.map_or(GATHER_MAX, |sync| doubled.max(sync / 2).clamp(GATHER_MIN, GATHER_MAX))
+    }
+
+    pub(super) fn note_used_up(&mut self, time: Duration) {
+        self.used_up = time;
+    }
+
+    pub(super) fn note_sync(&mut self, took: Duration) {
+        self.sync = Some(took);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the microseconds of each block, on a disk with such syncs. A block says whether it uses them up.
+    fn times<const N: usize>(sync_micros: u64, blocks: [bool; N]) -> [u128; N] {
+        let mut gathering = Gathering::default();
+        blocks.map(|uses_up| {
+            gathering.note_sync(Duration::from_micros(sync_micros));
+            let time = gathering.begin_block();
+            if uses_up {
+                gathering.note_used_up(time);
+            }
+            time.as_micros()
+        })
+    }
+
+    #[test]
+    fn a_stream_gets_large_blocks_and_the_next_burst_begins_with_a_small_one() {
+        let blocks = [true, true, true, true, true, false, true];
+        assert_eq!(times(800, blocks), [400, 800, 1600, 3200, 5000, 5000, 400]);
+    }
+
+    #[test]
+    fn a_slow_disk_gets_large_blocks_at_once_and_a_fast_one_no_tiny_ones() {
+        assert_eq!(times(20_000, [false, true]), [5000, 5000]);
+        assert_eq!(times(3, [false, true, true]), [250, 250, 500]);
+    }
+}
