@@ -13,7 +13,7 @@ const GATHER_MAX: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
 pub(super) struct Gathering {
-    /// How long the last sync has taken. None before the first one.
+    /// How long a quick sync has taken lately. None before the first one.
     sync: Option<Duration>,
     /// The time of the last block, if that has used it up.
     used_up: Duration,
@@ -30,8 +30,9 @@ impl Gathering {
         self.used_up = time;
     }
 
+    /// Under load, many syncs also wait for a core. So the time falls at once, and rises only by a quarter.
     pub(super) fn note_sync(&mut self, took: Duration) {
-        self.sync = Some(took);
+        self.sync = Some(self.sync.map_or(took, |sync| took.min(sync.max(GATHER_MIN) * 5 / 4)));
     }
 }
 
@@ -62,5 +63,16 @@ mod tests {
     fn a_slow_disk_gets_large_blocks_at_once_and_a_fast_one_no_tiny_ones() {
         assert_eq!(times(20_000, [false, true]), [5000, 5000]);
         assert_eq!(times(3, [false, true, true]), [250, 250, 500]);
+    }
+
+    #[test]
+    fn one_slow_sync_changes_little_and_many_do() {
+        let mut gathering = Gathering::default();
+        let mut time_after = |micros| {
+            gathering.note_sync(Duration::from_micros(micros));
+            gathering.begin_block().as_micros()
+        };
+        assert_eq!([800, 20_000, 800, 0].map(&mut time_after), [400, 500, 400, 250]);
+        assert_eq!([20_000; 20].map(time_after)[19], 5000);
     }
 }
