@@ -16,6 +16,15 @@ pub(crate) fn put(out: &mut Vec<u8>, value: u64) {
         return out.push(value as u8);
     }
 
+    // Most numbers have few bytes, and need half the steps.
+    if value < 1 << 28 {
+        let len = 2 + usize::from(value >= 1 << 14) + usize::from(value >= 1 << 21);
+        let end = out.len() + len;
+        let bytes = spread(value) | HIGH_BITS >> (8 * (9 - len));
+        out.extend_from_slice(&(bytes as u32).to_le_bytes());
+        return out.truncate(end);
+    }
+
     // Two words and a truncation cost a third of a loop over the bytes.
     let len = value.ilog2() as usize / 7 + 1;
     let end = out.len() + len;
@@ -79,11 +88,17 @@ mod tests {
     use super::{Overflow, put, take};
 
     /// Released versions write these bytes.
-    const NUMBERS: [(u64, &[u8]); 6] = [
+    const NUMBERS: [(u64, &[u8]); 12] = [
         (0, &[0]),
         (127, &[0x7f]),
         (128, &[0x80, 1]),
         (300, &[0xac, 2]),
+        ((1 << 14) - 1, &[0xff, 0x7f]),
+        (1 << 14, &[0x80, 0x80, 1]),
+        ((1 << 21) - 1, &[0xff, 0xff, 0x7f]),
+        (1 << 21, &[0x80, 0x80, 0x80, 1]),
+        ((1 << 28) - 1, &[0xff, 0xff, 0xff, 0x7f]),
+        (1 << 28, &[0x80, 0x80, 0x80, 0x80, 1]),
         (1 << 32, &[0x80, 0x80, 0x80, 0x80, 0x10]),
         (u64::MAX, &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1]),
     ];

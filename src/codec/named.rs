@@ -114,10 +114,13 @@ impl ShapedPostcard {
         if compact::write(message, &self.0, out)? != Fit::Exact {
             return Ok(false);
         }
-        // A type can refuse or change a value that fits its shape.
-        let (copy, end) = (Postcard::read::<T>(&out[start..])?, out.len());
+        // A type can refuse or change a value that fits its shape. The copy stays in its result, since a move of fresh
+        // bytes stalls the processor.
+        let end = out.len();
+        let read = compact::read::<T>(&out[start..], |_, len| Err(Error::left_over(len)));
+        let Ok(copy) = &read else { return Ok(false) };
         let is_equal =
-            compact::write(&copy, &self.0, out)? == Fit::Exact && out[start..end] == out[end..];
+            compact::write(copy, &self.0, out)? == Fit::Exact && out[start..end] == out[end..];
         out.truncate(end);
         Ok(is_equal)
     }

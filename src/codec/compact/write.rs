@@ -40,7 +40,7 @@ pub(crate) fn write<T: Serialize + ?Sized>(
         depth: Depth::default(),
         fit: Fit::Exact,
     };
-    message.serialize(Cursor { writer: &mut writer, part: shape.root })?;
+    message.serialize(Cursor { writer: &mut writer, part: &shape.root })?;
     Ok(writer.fit)
 }
 
@@ -117,7 +117,7 @@ impl Writer<'_> {
     #[cold]
     fn surplus<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         let before = self.fit;
-        value.serialize(Cursor { writer: self, part: Part::Unknown })?;
+        value.serialize(Cursor { writer: self, part: &Part::Unknown })?;
         if self.fit != Fit::Unwritable {
             self.fit = before.max(Fit::Partial);
         }
@@ -125,16 +125,16 @@ impl Writer<'_> {
     }
 }
 
-/// The serializer of one value, for which the reader will ask as `part`.
+/// The serializer of one value, for which the reader will ask as `part`. As two pointers, it is passed in registers.
 struct Cursor<'w, 'a> {
     writer: &'w mut Writer<'a>,
-    part: Part,
+    part: &'a Part,
 }
 
 impl<'w, 'a> Cursor<'w, 'a> {
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn expect(&mut self, kind: Kind) -> (Names, &'a [Part]) {
-        let container = self.writer.shape.container(self.part, kind);
+        let container = self.writer.shape.container(*self.part, kind);
         self.writer.require(container.is_some());
         container.map_or((&[], &[]), |container| (container.names, &container.parts))
     }
@@ -166,7 +166,7 @@ impl<'w, 'a> Cursor<'w, 'a> {
 
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn wrap<T: Serialize + ?Sized>(mut self, kind: Kind, value: &T) -> Result {
-        let part = self.expect(kind).1.first().copied().unwrap_or_default();
+        let part = self.expect(kind).1.first().unwrap_or(&Part::Unknown);
         Self { part, ..self }.nest(value)
     }
 
@@ -181,12 +181,12 @@ impl<'w, 'a> Cursor<'w, 'a> {
     }
 
     /// Writes the index of a variant, and moves on to its data.
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn variant(mut self, index: u32, name: &str) -> Result<Self> {
         let (names, parts) = self.expect(Kind::Enum);
         self.writer.require(names.get(index as usize) == Some(&name));
         self.writer.put_varint(index.into());
-        self.part = parts.get(index as usize).copied().unwrap_or_default();
+        self.part = parts.get(index as usize).unwrap_or(&Part::Unknown);
         Ok(self)
     }
 }
@@ -318,7 +318,7 @@ impl<'w, 'a> Serializer for Cursor<'w, 'a> {
         self.open_struct()
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn serialize_unit_variant(self, _: &str, index: u32, name: &str) -> Result {
         self.variant(index, name)?.serialize_unit()
     }
@@ -369,7 +369,7 @@ struct Open<'w, 'a> {
 impl Open<'_, '_> {
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn part<T: Serialize + ?Sized>(&mut self, index: usize, value: &T) -> Result {
-        let part = self.parts.get(index).copied().unwrap_or_default();
+        let part = self.parts.get(index).unwrap_or(&Part::Unknown);
         value.serialize(Cursor { writer: self.writer, part })
     }
 
@@ -407,14 +407,14 @@ struct Fields<'w, 'a> {
     passed: usize,
 }
 
-impl Fields<'_, '_> {
+impl<'a> Fields<'_, 'a> {
     /// Passes the next field, if it has this name.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn pass(&mut self, name: &str) -> Option<Part> {
+    fn pass(&mut self, name: &str) -> Option<&'a Part> {
         // Inlined into the type's `Serialize`, this is a comparison with a constant.
         self.names.get(self.passed).filter(|next| **next == name)?;
         self.passed += 1;
-        self.parts.get(self.passed - 1).copied()
+        self.parts.get(self.passed - 1)
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
