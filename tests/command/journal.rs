@@ -209,6 +209,9 @@ fn cat_finds_records_by_their_time_and_from_the_end() {
     ] {
         assert_eq!(cat(&options), expected, "{options}");
     }
+    let between = |since, until| cat(&format!("--since {since}T10:31 --until {until}T10:31"));
+    assert!(between("2001-01-01", "2001-01-01").ends_with("Z; that is only one nanosecond\n"));
+    assert!(between("2001-01-02", "2001-01-01").ends_with("Z; --since is later than --until\n"));
     assert!(run(path, "cat --since 10:31", b"", 2).1.contains("give a time such as"));
 
     (0..2).for_each(|after| fs::remove_file(path.join(format!("{after:020}.log"))).unwrap());

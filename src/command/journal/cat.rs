@@ -186,7 +186,12 @@ fn print_all(
             let shown = time.map(humantime::format_rfc3339);
             shown.map(|time| format!(" {word} {time}")).unwrap_or_default()
         });
-        say(format_args!("note: no record was found{since}{until}"));
+        let cause = match args.since.zip(args.until) {
+            Some((since, until)) if since > until => "; --since is later than --until",
+            Some((since, until)) if since == until => "; that is only one nanosecond",
+            _ => "",
+        };
+        say(format_args!("note: no record was found{since}{until}{cause}"));
     }
     Ok(())
 }
