@@ -277,3 +277,18 @@ fn a_follower_skips_nothing_wherever_the_writer_is_killed_in_a_new_segment() {
         );
     }
 }
+
+#[test]
+fn zeros_that_fill_the_disk_are_taken_back() {
+    let disk = Simulated::default();
+    let mut running = Running::start(disk.folder().open(SCHEMA, Raw).unwrap()).unwrap();
+    // The block and some pieces of zeros find space.
+    let call = disk.state().calls.len() + 10;
+    disk.state().fault = Some((call, Fault::Full));
+    running.store_all(0..2);
+
+    assert_eq!(disk.state().calls[call..][..2], ["write", "truncate"]);
+    assert!(disk.files()[&segment(0)].len() < 1000);
+    running.journal.close().unwrap();
+    assert_eq!(messages_of(&recover(&disk).unwrap()), messages(0..2));
+}

@@ -1,5 +1,5 @@
 //! Real processes on the real disk: a service with small segments, snapshots and pruning is killed 200 times, while
-//! another process follows it.
+//! another process follows it. A further one has a limit on the size of its files.
 //!
 //! The children are this program again. They print each entry with a digest of all entries up to it, so equal lines
 //! mean equal histories.
@@ -13,10 +13,11 @@ use std::time::Duration;
 use std::{env, io, thread};
 
 use mainspring::Seq;
-use mainspring::journal::{self, Entry, Error, Journal, Postcard, Reader, Record, Timers};
+use mainspring::journal::{self, Entry, Error, Journal, Postcard, Raw, Reader, Record, Timers};
+use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{SCHEMA, engine_after};
+use crate::support::{Running, SCHEMA, engine_after};
 
 const KILLS: u64 = 200;
 /// The variable that makes this program a child: its life, 0 for the follower, and the folder.
@@ -108,7 +109,7 @@ impl Process {
     fn start(folder: &Path, life: u64) -> (Self, Lines<BufReader<ChildStdout>>) {
         let mut command = Command::new(env::current_exe().unwrap());
         command
-            .args(["--nocapture", "processes::"])
+            .args(["--nocapture", "processes::a_service"])
             .env(CHILD, format!("{life} {}", folder.display()));
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -191,4 +192,21 @@ fn a_service_and_its_follower_keep_one_history_through_200_kills() {
     let report = journal::check(folder.path(), |_, _| {}).unwrap();
     assert!(entries > 1000 && report.damage.is_empty(), "{entries} entries, {report:?}");
     assert!(report.segments[0].after.get() > 1000 && report.snapshots.len() == 2, "{report:?}");
+}
+
+#[test]
+fn the_zeros_ahead_keep_to_a_limit_on_the_size_of_files() {
+    const LIMIT: u64 = 100_000;
+    if let Some(folder) = env::var_os(CHILD) {
+        setrlimit(Resource::Fsize, Rlimit { current: Some(LIMIT), maximum: Some(LIMIT) }).unwrap();
+        let mut running = Running::start(Journal::open(folder, SCHEMA, Raw).unwrap()).unwrap();
+        (0..9).for_each(|_| _ = running.store(vec![7; 10_000]).unwrap());
+        return say(&format!("closed at {}", running.journal.close().unwrap()));
+    }
+
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = Command::new(env::current_exe().unwrap());
+    let child = command.arg("processes::the_zeros").env(CHILD, folder.path()).output().unwrap();
+    assert!(child.status.success(), "{child:?}");
+    assert!(String::from_utf8_lossy(&child.stdout).contains("closed at 9\n"), "{child:?}");
 }

@@ -187,10 +187,15 @@ impl Appender {
     }
 
     fn write_zeros(&mut self, limit: u64) -> Result {
-        for piece in self.zeros.pieces(self.size..limit) {
+        let start = self.size;
+        for piece in self.zeros.pieces(start..limit.min(self.folder.file_bytes_max())) {
             match self.file.write(self.size, piece) {
-                // The block itself has found space.
-                Err(Error::Full { .. }) => break,
+                // The block itself has found space. A snapshot may need the rest, before the program can prune.
+                Err(Error::Full { .. }) => {
+                    self.zeros.note_full_disk();
+                    self.size = start;
+                    return self.file.truncate(start);
+                }
                 written => written?,
             }
             self.size += piece.len() as u64;

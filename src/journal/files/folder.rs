@@ -126,6 +126,10 @@ impl Folder {
         self.path.join(name)
     }
 
+    pub(super) fn file_bytes_max(&self) -> u64 {
+        self.disk.file_bytes_max()
+    }
+
     pub(in crate::journal) fn now(&self) -> SystemTime {
         self.disk.now()
     }

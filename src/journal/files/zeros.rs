@@ -6,7 +6,8 @@
 //! - They are written in *pieces* of about one block. A write can get a page of the cache that is as large as itself,
 //!   and each sync may write that page whole. But many small pages are slow to write.
 //! - They last for tens of blocks.
-//! - Large blocks get none, since writing each byte twice would cost more than the syncs save.
+//! - Large blocks get none, since writing each byte twice would cost more than the syncs save. Neither do the
+//!   blocks on a disk that is nearly full.
 
 use std::ops::Range;
 
@@ -20,25 +21,33 @@ const AHEAD_BYTES_MAX: usize = 1 << 20;
 const LARGE_BLOCK_BYTES: usize = 64 << 10;
 /// The last block counts for one part in so many of the mean. Under load, small and large blocks take turns.
 const RECENT_BLOCKS: usize = 8;
+/// So many blocks get no zeros after those have filled the disk.
+const BLOCKS_AFTER_FULL: u32 = 1024;
 
 static ZEROS: [u8; PIECE_BYTES_MAX] = [0; _];
 
 #[derive(Default)]
 pub(super) struct ZerosAhead {
     mean_block_bytes: usize,
+    blocks_without: u32,
 }
 
 impl ZerosAhead {
     pub(super) fn note_block(&mut self, bytes: usize) {
         self.mean_block_bytes -= self.mean_block_bytes / RECENT_BLOCKS;
         self.mean_block_bytes += bytes / RECENT_BLOCKS;
+        self.blocks_without = self.blocks_without.saturating_sub(1);
+    }
+
+    pub(super) fn note_full_disk(&mut self) {
+        self.blocks_without = BLOCKS_AFTER_FULL;
     }
 
     /// Returns the pieces to write, one behind the other, from the start of this part of the file.
     pub(super) fn pieces(&self, room: Range<u64>) -> impl Iterator<Item = &'static [u8]> + use<> {
         let piece = 1 << self.mean_block_bytes.clamp(PIECE_BYTES_MIN, PIECE_BYTES_MAX).ilog2();
-        let is_large = self.mean_block_bytes >= LARGE_BLOCK_BYTES;
-        let ahead = if is_large { 0 } else { AHEAD_BYTES_MAX.min(PIECES * piece) };
+        let pays = self.mean_block_bytes < LARGE_BLOCK_BYTES && self.blocks_without == 0;
+        let ahead = if pays { AHEAD_BYTES_MAX.min(PIECES * piece) } else { 0 };
         let (mut offset, end) = (room.start, room.end.min(room.start + ahead as u64));
         std::iter::from_fn(move || {
             // A page of the cache begins at a multiple of its size.
@@ -73,5 +82,16 @@ mod tests {
         assert_eq!(pieces_after(&[60], 4_000..9_000), [96, 4096, 808]);
         // The last block of a segment can pass the segment's size.
         assert!(pieces_after(&[60], Range { start: 9_000, end: 4_000 }).is_empty());
+    }
+
+    #[test]
+    fn a_full_disk_pauses_the_zeros() {
+        let mut zeros = ZerosAhead::default();
+        zeros.note_full_disk();
+        let first = (1..2000).find(|_| {
+            zeros.note_block(60);
+            zeros.pieces(0..u64::MAX).next().is_some()
+        });
+        assert_eq!(first, Some(BLOCKS_AFTER_FULL));
     }
 }

@@ -56,6 +56,11 @@ pub trait Disk: Send + Sync {
     /// Makes the names in the folder durable.
     fn sync_names(&self) -> io::Result<()>;
 
+    /// Returns the size beyond which a write to a file would end the process.
+    fn file_bytes_max(&self) -> u64 {
+        u64::MAX
+    }
+
     /// Reads the clock.
     fn now(&self) -> SystemTime;
 

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, openat, renameat, statat, unlinkat};
+use rustix::process::{Resource, getrlimit};
 
 use super::lock::FolderLock;
 use super::{Disk, DiskFile, LOCK, ignore_read_only};
@@ -174,6 +175,10 @@ impl Disk for SystemDisk {
 
     fn sync_names(&self) -> io::Result<()> {
         self.place.opened.get().expect("only the holder of the lock changes names").sync_all()
+    }
+
+    fn file_bytes_max(&self) -> u64 {
+        getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX)
     }
 
     fn now(&self) -> SystemTime {
