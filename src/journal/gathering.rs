@@ -3,6 +3,9 @@
 //! Large blocks need few syncs, but the readers get nothing of a block until all of it is encoded. So the first block
 //! of a burst gathers for half the time of a sync, and the readers work on it while the writer encodes the next one.
 //! For as long as the senders keep up with the writer, each further block gathers twice as long.
+//!
+//! A large block shows a *stream*, whose senders do not wait for the readers. Its lanes are often empty for a moment,
+//! and to begin with a small block each time would cost a fifth of its speed.
 
 use std::time::Duration;
 
@@ -10,6 +13,10 @@ use std::time::Duration;
 const GATHER_MIN: Duration = Duration::from_micros(250);
 /// This bounds the delay of a block's first record.
 const GATHER_MAX: Duration = Duration::from_millis(5);
+/// A block of this size shows a stream.
+const STREAM_BYTES: usize = 256 << 10;
+/// So many blocks behind it may gather for the longest time.
+const STREAM_BLOCKS: u32 = 64;
 
 #[derive(Default)]
 pub(super) struct Gathering {
@@ -17,21 +24,26 @@ pub(super) struct Gathering {
     sync: Option<Duration>,
     /// The time of the last block, if that has used it up.
     used_up: Duration,
+    /// How many further blocks count as those of a stream.
+    stream_blocks: u32,
 }
 
 impl Gathering {
     /// Returns the time that the next block may gather.
     pub(super) fn begin_block(&mut self) -> Duration {
         let doubled = 2 * std::mem::take(&mut self.used_up);
-        self.sync.map_or(GATHER_MAX, |sync| doubled.max(sync / 2).clamp(GATHER_MIN, GATHER_MAX))
+        let sync = self.sync.filter(|_| self.stream_blocks == 0);
+        sync.map_or(GATHER_MAX, |sync| doubled.max(sync / 2).clamp(GATHER_MIN, GATHER_MAX))
     }
 
     pub(super) fn note_used_up(&mut self, time: Duration) {
         self.used_up = time;
     }
 
-    /// Under load, many syncs also wait for a core. So the time falls at once, and rises only by a quarter.
-    pub(super) fn note_sync(&mut self, took: Duration) {
+    pub(super) fn note_sync(&mut self, bytes: usize, took: Duration) {
+        self.stream_blocks =
+            if bytes < STREAM_BYTES { self.stream_blocks.saturating_sub(1) } else { STREAM_BLOCKS };
+        // Under load, many syncs also wait for a core. So the time falls at once, and rises only by a quarter.
         self.sync = Some(self.sync.map_or(took, |sync| took.min(sync.max(GATHER_MIN) * 5 / 4)));
     }
 }
@@ -44,7 +56,7 @@ mod tests {
     fn times<const N: usize>(sync_micros: u64, blocks: [bool; N]) -> [u128; N] {
         let mut gathering = Gathering::default();
         blocks.map(|uses_up| {
-            gathering.note_sync(Duration::from_micros(sync_micros));
+            gathering.note_sync(100, Duration::from_micros(sync_micros));
             let time = gathering.begin_block();
             if uses_up {
                 gathering.note_used_up(time);
@@ -54,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_gets_large_blocks_and_the_next_burst_begins_with_a_small_one() {
+    fn a_long_burst_gets_larger_blocks_and_the_next_one_begins_with_a_small_one() {
         let blocks = [true, true, true, true, true, false, true];
         assert_eq!(times(800, blocks), [400, 800, 1600, 3200, 5000, 5000, 400]);
     }
@@ -66,10 +78,21 @@ mod tests {
     }
 
     #[test]
+    fn a_stream_keeps_its_large_blocks_through_some_small_ones() {
+        let mut gathering = Gathering::default();
+        let sizes = std::iter::once(STREAM_BYTES).chain([100; 99]);
+        let times = sizes.map(|bytes| {
+            gathering.note_sync(bytes, GATHER_MIN);
+            gathering.begin_block()
+        });
+        assert_eq!(times.filter(|time| *time == GATHER_MAX).count(), 64);
+    }
+
+    #[test]
     fn one_slow_sync_changes_little_and_many_do() {
         let mut gathering = Gathering::default();
         let mut time_after = |micros| {
-            gathering.note_sync(Duration::from_micros(micros));
+            gathering.note_sync(100, Duration::from_micros(micros));
             gathering.begin_block().as_micros()
         };
         assert_eq!([800, 20_000, 800, 0].map(&mut time_after), [400, 500, 400, 250]);

@@ -315,7 +315,7 @@ impl<T: Send + 'static> Writer<T> {
         let synced =
             Synced { after: stats.last, last, bytes: self.block.len(), took: ended - began };
         stats.count_sync(synced);
-        self.gathering.note_sync(synced.took);
+        self.gathering.note_sync(synced.bytes, synced.took);
         self.block.clear();
         self.unstored -= std::mem::take(&mut self.messages_in_block);
         self.undeclared = Some(last);
