@@ -5,7 +5,7 @@
 //! For as long as the senders keep up with the writer, each further block gathers twice as long.
 //!
 //! A large block shows a *stream*, whose senders do not wait for the readers. Its lanes are often empty for a moment,
-//! and to begin with a small block each time would cost a fifth of its speed.
+//! while a sender wakes from its wait for a free slot. So the writer waits that moment, and begins with no small block.
 
 use std::time::Duration;
 
@@ -17,6 +17,10 @@ const GATHER_MAX: Duration = Duration::from_millis(5);
 const STREAM_BYTES: usize = 256 << 10;
 /// So many blocks behind it may gather for the longest time.
 const STREAM_BLOCKS: u32 = 64;
+/// How long the writer waits for the empty lanes of a stream: about the time of a wake-up.
+const REFILL: Duration = Duration::from_micros(30);
+/// A smaller block has emptied no full lane, and does not wait.
+const REFILL_BYTES: usize = 16 << 10;
 
 #[derive(Default)]
 pub(super) struct Gathering {
@@ -34,6 +38,11 @@ impl Gathering {
         let doubled = 2 * std::mem::take(&mut self.used_up);
         let sync = self.sync.filter(|_| self.stream_blocks == 0);
         sync.map_or(GATHER_MAX, |sync| doubled.max(sync / 2).clamp(GATHER_MIN, GATHER_MAX))
+    }
+
+    /// Returns how long a block of this size waits for further messages, if it does.
+    pub(super) fn time_to_refill(&self, bytes: usize) -> Option<Duration> {
+        (self.stream_blocks > 0 && bytes >= REFILL_BYTES).then_some(REFILL)
     }
 
     pub(super) fn note_used_up(&mut self, time: Duration) {
@@ -86,6 +95,16 @@ mod tests {
             gathering.begin_block()
         });
         assert_eq!(times.filter(|time| *time == GATHER_MAX).count(), 64);
+    }
+
+    #[test]
+    fn only_the_larger_blocks_of_a_stream_wait_for_further_messages() {
+        let mut gathering = Gathering::default();
+        gathering.note_sync(STREAM_BYTES - 1, GATHER_MIN);
+        assert_eq!(gathering.time_to_refill(STREAM_BYTES), None);
+        gathering.note_sync(STREAM_BYTES, GATHER_MIN);
+        assert_eq!(gathering.time_to_refill(REFILL_BYTES), Some(REFILL));
+        assert_eq!(gathering.time_to_refill(100), None);
     }
 
     #[test]

@@ -30,7 +30,7 @@ use crate::codec::error::panic_message;
 use crate::codec::named::Codec;
 use crate::engine::{Missing, now};
 use crate::sync::drop_catching;
-use crate::{Event, Merge, Notice, Seq, StageEnded, TryRecvError};
+use crate::{Event, Merge, Notice, RecvTimeoutError, Seq, StageEnded, TryRecvError};
 
 /// The messages that are taken between two looks at the clock.
 const BATCH_MAX: usize = 1024;
@@ -164,11 +164,19 @@ impl<T: Send + 'static> Writer<T> {
         while self.end.is_none() {
             self.declare(inputs);
             let max @ 1.. = self.allowance().min(BATCH_MAX as u64) as usize else { return };
-            let waits = !self.block.has_records() && self.settings.poll.is_none();
+            let may_park = self.settings.poll.is_none();
+            let waits = may_park && !self.block.has_records();
+            let refill = self.gathering.time_to_refill(self.block.len()).filter(|_| may_park);
             let take = |seq, input| self.take(seq, &input);
             let taken = if waits {
                 // A reader can set a limit during the wait. So this takes only enough to tell a single message.
                 inputs.recv_batch(max.min(2), take).map_err(TryRecvError::from)
+            } else if let Some(time) = refill {
+                inputs.recv_batch_timeout(max, time, take).map_err(|error| match error {
+                    RecvTimeoutError::Timeout => TryRecvError::Empty,
+                    RecvTimeoutError::Closed => TryRecvError::Closed,
+                    RecvTimeoutError::Notice => TryRecvError::Notice,
+                })
             } else {
                 inputs.try_recv_batch(max, take)
             };
