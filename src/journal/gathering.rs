@@ -19,7 +19,7 @@ const STREAM_BYTES: usize = 256 << 10;
 const STREAM_BLOCKS: u32 = 64;
 /// How long the writer waits for the empty lanes of a stream: about the time of a wake-up.
 const REFILL: Duration = Duration::from_micros(30);
-/// A smaller block has emptied no full lane, and does not wait.
+/// Each such wait needs so many new bytes. Fewer come from no full lane, but from senders that keep their own pace.
 const REFILL_BYTES: usize = 16 << 10;
 
 #[derive(Default)]
@@ -30,19 +30,23 @@ pub(super) struct Gathering {
     used_up: Duration,
     /// How many further blocks count as those of a stream.
     stream_blocks: u32,
+    /// The size of the block when its lanes were last empty.
+    bytes_at_empty: usize,
 }
 
 impl Gathering {
     /// Returns the time that the next block may gather.
     pub(super) fn begin_block(&mut self) -> Duration {
+        self.bytes_at_empty = 0;
         let doubled = 2 * std::mem::take(&mut self.used_up);
         let sync = self.sync.filter(|_| self.stream_blocks == 0);
         sync.map_or(GATHER_MAX, |sync| doubled.max(sync / 2).clamp(GATHER_MIN, GATHER_MAX))
     }
 
-    /// Returns how long a block of this size waits for further messages, if it does.
-    pub(super) fn time_to_refill(&self, bytes: usize) -> Option<Duration> {
-        (self.stream_blocks > 0 && bytes >= REFILL_BYTES).then_some(REFILL)
+    /// The lanes are empty at this size of the block. Returns how long it waits for further messages, if it does.
+    pub(super) fn time_to_refill(&mut self, bytes: usize) -> Option<Duration> {
+        let new = bytes.saturating_sub(std::mem::replace(&mut self.bytes_at_empty, bytes));
+        (self.stream_blocks > 0 && new >= REFILL_BYTES).then_some(REFILL)
     }
 
     pub(super) fn note_used_up(&mut self, time: Duration) {
@@ -98,13 +102,15 @@ mod tests {
     }
 
     #[test]
-    fn only_the_larger_blocks_of_a_stream_wait_for_further_messages() {
+    fn a_block_waits_only_in_a_stream_and_only_behind_many_new_bytes() {
         let mut gathering = Gathering::default();
         gathering.note_sync(STREAM_BYTES - 1, GATHER_MIN);
         assert_eq!(gathering.time_to_refill(STREAM_BYTES), None);
         gathering.note_sync(STREAM_BYTES, GATHER_MIN);
-        assert_eq!(gathering.time_to_refill(REFILL_BYTES), Some(REFILL));
-        assert_eq!(gathering.time_to_refill(100), None);
+        gathering.begin_block();
+        let sizes = [REFILL_BYTES, 2 * REFILL_BYTES, 2 * REFILL_BYTES + 100];
+        let times = sizes.map(|bytes| gathering.time_to_refill(bytes));
+        assert_eq!(times, [Some(REFILL), Some(REFILL), None]);
     }
 
     #[test]

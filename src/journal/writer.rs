@@ -161,17 +161,17 @@ impl<T: Send + 'static> Writer<T> {
     /// Waits for an input, and adds it and those behind it to the block.
     fn gather(&mut self, inputs: &mut Merge<Input<T>>) {
         let (mut began, limit) = (None, self.gathering.begin_block());
+        let mut refill = None;
         while self.end.is_none() {
             self.declare(inputs);
             let max @ 1.. = self.allowance().min(BATCH_MAX as u64) as usize else { return };
             let may_park = self.settings.poll.is_none();
             let waits = may_park && !self.block.has_records();
-            let refill = self.gathering.time_to_refill(self.block.len()).filter(|_| may_park);
             let take = |seq, input| self.take(seq, &input);
             let taken = if waits {
                 // A reader can set a limit during the wait. So this takes only enough to tell a single message.
                 inputs.recv_batch(max.min(2), take).map_err(TryRecvError::from)
-            } else if let Some(time) = refill {
+            } else if let Some(time) = refill.take() {
                 inputs.recv_batch_timeout(max, time, take).map_err(|error| match error {
                     RecvTimeoutError::Timeout => TryRecvError::Empty,
                     RecvTimeoutError::Closed => TryRecvError::Closed,
@@ -189,7 +189,12 @@ impl<T: Send + 'static> Writer<T> {
                     Ok(Event::Message(seq, input)) => self.take(seq, &input),
                     Ok(Event::Clock(_)) | Err(_) => {}
                 },
-                Err(TryRecvError::Empty) if self.block.has_records() => return,
+                Err(TryRecvError::Empty) if self.block.has_records() => {
+                    refill = self.gathering.time_to_refill(self.block.len()).filter(|_| may_park);
+                    if refill.is_none() {
+                        return;
+                    }
+                }
                 // The handle unparks the thread for a close.
                 Err(TryRecvError::Empty) => {
                     thread::park_timeout(self.settings.poll.unwrap_or_default());
