@@ -11,7 +11,7 @@
 //! | `backlogs` | how far the readers are behind; their hold on the writer |
 //! | `shared` | how far the disk has got, and the wait for that |
 //! | `reader/` | entries from the files, for a thread and for a task |
-//! | `gathering`, `writer` | how long a block gathers; the thread that merges the inputs, and writes them |
+//! | `writer/` | the thread that merges the inputs, and writes them |
 //! | `running`, `handle`, `builder` | a running journal, and its start |
 //! | `stream/` | the journal in a stream of NATS JetStream: mirrors and standbys |
 //!
@@ -31,7 +31,6 @@ mod builder;
 mod entry;
 mod error;
 mod files;
-mod gathering;
 mod handle;
 mod raw;
 mod reader;

@@ -27,7 +27,7 @@
 //! | `watch` | the head, for readers without a writer |
 //! | `search` | finding a time or the last messages; counting records |
 //! | `upstream` | the stream that gets each change first, as the files see it |
-//! | `appender`, `zeros` | writing blocks and segments; the zeros ahead of them |
+//! | `appender/` | writing blocks and segments |
 //! | `recovery` | telling a torn tail from damage, and opening for writing |
 //! | `snapshots` | saving, loading and pruning |
 //! | `tools/` | checking, repairing and copying a whole journal |
@@ -50,7 +50,6 @@ mod snapshots;
 mod tools;
 mod upstream;
 mod watch;
-mod zeros;
 
 pub(super) use appender::Appender;
 pub(super) use cursor::Cursor;

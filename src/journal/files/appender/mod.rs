@@ -5,6 +5,10 @@
 //!
 //! No write or sync reports that the file was deleted, replaced or truncated. So the appender checks that after each
 //! sync: by the file's name, and by the last bytes of this block and of the one before.
+//!
+//! `zeros` chooses what is written ahead of the blocks.
+
+mod zeros;
 
 use std::sync::Arc;
 
@@ -13,9 +17,9 @@ use super::format::{BlockBuffer, Head, Id, SegmentHeader, Time};
 use super::segment::Position;
 use super::shapes::Shape;
 use super::upstream::{Change, Upstream, commit};
-use super::zeros::ZerosAhead;
 use crate::journal::entry::Schema;
 use crate::journal::error::{Error, Result};
+use zeros::ZerosAhead;
 
 const WITNESS_BYTES: usize = 32;
 

@@ -12,6 +12,10 @@
 //!
 //! A close is a message in the order. The members among the inputs stay in their groups until the thread has stopped
 //! reading. If they left one after the other, the journal could lack a broadcast in front of a recorded one.
+//!
+//! `gathering` decides when a block ends.
+
+mod gathering;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -22,7 +26,6 @@ use super::backlogs::Added;
 use super::entry::{RECORD_BYTES_MAX, Record};
 use super::error::{Error, Result};
 use super::files::{Appender, BlockBuffer};
-use super::gathering::Gathering;
 use super::shared::{Request, Shared};
 use super::stats::{SlowSyncs, Stats, Synced};
 use crate::base::log;
@@ -31,6 +34,7 @@ use crate::codec::named::Codec;
 use crate::engine::{Missing, now};
 use crate::sync::drop_catching;
 use crate::{Event, Merge, Notice, RecvTimeoutError, Seq, StageEnded, TryRecvError};
+use gathering::Gathering;
 
 /// The messages that are taken between two looks at the clock.
 const BATCH_MAX: usize = 1024;
