@@ -44,7 +44,7 @@ impl<T: Send + 'static> Writer<T> {
             return TriedStamp::Refused(value);
         }
 
-        producer.prefetch_to_write();
+        producer.prefetch_for_stamp();
         let lane = producer.state();
         let Some((seq, deferred)) = stamper.claim(lane, position) else {
             return TriedStamp::Published(self.publish_and_reserve());

@@ -21,7 +21,7 @@ const AHEAD_BYTES_MAX: usize = 1 << 20;
 const LARGE_BLOCK_BYTES: usize = 64 << 10;
 /// The last block counts for one part in so many of the mean. Under load, small and large blocks take turns.
 const RECENT_BLOCKS: usize = 8;
-/// So many blocks get no zeros after those have filled the disk.
+/// When zeros have filled the disk, the next so many blocks get none.
 const BLOCKS_AFTER_FULL: u32 = 1024;
 
 static ZEROS: [u8; PIECE_BYTES_MAX] = [0; _];
@@ -29,24 +29,24 @@ static ZEROS: [u8; PIECE_BYTES_MAX] = [0; _];
 #[derive(Default)]
 pub(super) struct ZerosAhead {
     mean_block_bytes: usize,
-    blocks_without: u32,
+    blocks_without_zeros: u32,
 }
 
 impl ZerosAhead {
     pub(super) fn note_block(&mut self, bytes: usize) {
         self.mean_block_bytes -= self.mean_block_bytes / RECENT_BLOCKS;
         self.mean_block_bytes += bytes / RECENT_BLOCKS;
-        self.blocks_without = self.blocks_without.saturating_sub(1);
+        self.blocks_without_zeros = self.blocks_without_zeros.saturating_sub(1);
     }
 
     pub(super) fn note_full_disk(&mut self) {
-        self.blocks_without = BLOCKS_AFTER_FULL;
+        self.blocks_without_zeros = BLOCKS_AFTER_FULL;
     }
 
     /// Returns the pieces to write, one behind the other, from the start of this part of the file.
     pub(super) fn pieces(&self, room: Range<u64>) -> impl Iterator<Item = &'static [u8]> + use<> {
         let piece = 1 << self.mean_block_bytes.clamp(PIECE_BYTES_MIN, PIECE_BYTES_MAX).ilog2();
-        let pays = self.mean_block_bytes < LARGE_BLOCK_BYTES && self.blocks_without == 0;
+        let pays = self.mean_block_bytes < LARGE_BLOCK_BYTES && self.blocks_without_zeros == 0;
         let ahead = if pays { AHEAD_BYTES_MAX.min(PIECES * piece) } else { 0 };
         let (mut offset, end) = (room.start, room.end.min(room.start + ahead as u64));
         std::iter::from_fn(move || {
