@@ -84,6 +84,36 @@ fn the_senders_of_an_ordinary_input_wait_for_a_slow_disk_and_share_the_next_sync
 }
 
 #[test]
+fn the_first_block_of_a_burst_on_a_fast_disk_ends_early() {
+    const BATCH: u32 = 1024;
+    let (disk, engine) = (Simulated::default(), Engine::builder().capacity(8192).build().unwrap());
+    let (mut sender, receiver) = engine.channel();
+    // Each batch is a millisecond of work: more than such a block may gather, and less than a later one.
+    let work = |value: u32| {
+        if value % BATCH == 1 {
+            thread::sleep(Duration::from_millis(1));
+        }
+        value
+    };
+    let journal = numbers_on(&disk).input(receiver, work).start(&engine).unwrap();
+    for _ in 0..20 {
+        journal.wait_for_timeout(sender.send_stamped(0).unwrap(), LONG).unwrap();
+    }
+    disk.stall(true);
+    let before = sender.send_stamped(0).unwrap();
+    disk.wait_for_stalled_sync();
+    sender.send_batch(1..=6 * BATCH).unwrap();
+    disk.stall(false);
+    journal.close().unwrap();
+
+    let (burst, _) = drain(&mut disk.folder().reader::<u32>(SCHEMA, Postcard, before).unwrap());
+    assert_eq!(burst.len() as u32, 6 * BATCH);
+    // The entries of a block have one time. The writer begins to measure behind its first batch.
+    let first_block = burst.iter().take_while(|entry| entry.time == burst[0].time).count();
+    assert!(first_block as u32 <= 2 * BATCH, "{first_block}");
+}
+
+#[test]
 fn what_a_skipping_member_loses_is_a_gap_that_a_wait_passes_over() {
     let (disk, engine) = (Simulated::default(), engine_after(Seq::ZERO));
     let group = engine.group();

@@ -145,7 +145,7 @@ fn a_notice_between_two_stamps_keeps_its_place() {
     let (mut tx, mut rx) = open_channel(&engine);
     let address = rx.address();
     // The notice takes its number at once. The pass that it requests finds both stamps.
-    let (first, notice, last) = hold_shard(&address, || {
+    let (first, mut notice, last) = hold_shard(&address, || {
         let first = stamp(&mut tx, 1);
         let notice = engine.notify(&address, Notice::new(())).unwrap();
         (first, notice, stamp(&mut tx, 2))
