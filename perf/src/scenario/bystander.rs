@@ -5,8 +5,8 @@
 //!  last core    S ─ ─ ─▶ R     the receiver falls asleep after each message
 //! ```
 //!
-//! A `membarrier` call interrupts each core that runs a thread of the process. Timers and the host
-//! interrupt the bystander, too. The run without `membarrier` shows how much that is.
+//! A `membarrier` call interrupts each core that runs a thread of the process. A receiver of single
+//! messages should park without one, so the bystander should lose no more than it does with fences.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
