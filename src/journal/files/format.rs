@@ -328,7 +328,14 @@ impl BlockBuffer {
 #[inline(always)]
 pub(super) fn take_record<'a>(body: &mut &'a [u8], before: Seq) -> Option<(Seq, Record<&'a [u8]>)> {
     let step = varint::take(body).ok()?.filter(|step| *step > 0)?;
-    let kind_and_len = varint::take(body).ok()??;
+    let kind_and_len = match *body {
+        // Most messages have 32 to 4,095 bytes. The next record waits for this length, so it gets a short path.
+        [low @ 0x80..=0xff, high @ ..0x80, rest @ ..] => {
+            *body = rest;
+            u64::from(low & 0x7f) | u64::from(*high) << 7
+        }
+        _ => varint::take(body).ok()??,
+    };
     let payload = body.split_off(..usize::try_from(kind_and_len >> 2).ok()?)?;
     let record = match kind_and_len & 3 {
         MESSAGE => Record::Message(payload),
