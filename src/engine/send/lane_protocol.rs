@@ -207,7 +207,7 @@ impl<T> Condition for FreeSlots<'_, T> {
     /// At first, half of the lane must be free. With fewer slots the sender would soon find the lane full again, and
     /// each look takes the cache line of the lane's head from the receiver.
     fn look_while_spinning(&mut self, nth: u32) -> bool {
-        // A sender that has time makes fewer looks before it parks. The last one takes any slot, to spare the barrier.
+        // A sender that has time may park after fewer looks. Its last ones take any slot, to spare the barrier.
         let looks_for_half = if self.has_time() { YIELD_ROUNDS } else { LOOKS_FOR_HALF };
         let free_min = if nth > looks_for_half { 1 } else { self.0.capacity() / 2 };
         self.look() && (self.0.is_closed() || self.0.free_slots() >= free_min)

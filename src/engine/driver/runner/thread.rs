@@ -94,8 +94,14 @@ impl Shard {
             {
                 break;
             }
-            let is_late = || deadline.is_some_and(Deadline::has_passed);
-            if nth > early_looks && (is_late() || !polling.pause(traffic)) {
+            if nth <= early_looks {
+                continue;
+            }
+            if deadline.is_some_and(Deadline::has_passed) {
+                polling.time_out();
+                return false;
+            }
+            if !polling.pause(traffic) {
                 return false;
             }
         }
