@@ -9,9 +9,6 @@ use crate::effort::Effort;
 use crate::failure::{Failure, Result};
 use crate::scenario::Scenario;
 
-/// The variable that names a mechanism of the engine which is switched off.
-pub(crate) const WITHOUT: &str = "MAINSPRING_WITHOUT";
-
 /// The arguments of a child.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Job {
@@ -46,10 +43,6 @@ pub(crate) fn output(command: &mut Command) -> Result<Output> {
 
 /// Runs a job in this process, and prints its nanoseconds.
 pub(crate) fn serve(job: &Job, out: &mut impl Write) -> Result<()> {
-    // The ablation would compare the whole engine with itself.
-    if std::env::var_os(WITHOUT).is_some() && !mainspring::parts::HAS_SWITCHES {
-        return Err(Failure::Child(format!("{WITHOUT} is set, but this build has no switches")));
-    }
     let scenario = Scenario::named(&job.scenario);
     let mut load = scenario.load(Effort::default());
     load.spin_up = Duration::from_millis(job.spin_up_ms);

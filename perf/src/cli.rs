@@ -9,7 +9,7 @@ use clap::{Args, CommandFactory, Parser, Subcommand};
 use crate::contenders::ContenderId;
 use crate::effort::Effort;
 use crate::trial::Trial;
-use crate::{ablation, child, count, scenario, targets};
+use crate::{child, count, scenario, targets};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -20,7 +20,7 @@ Examples:
   cargo perf targets                       which of the wanted speeds this machine reaches
   cargo perf count forms                   instructions for each form of receiving, and its limit
   cargo perf count crowds                  instructions for each call among 10 and 10,000 handles
-  cargo perf against f014628c              what has become slower since a commit (Linux)
+  cargo perf against                       what has become slower since the release (Linux)
   cargo perf busy --rounds 9               a channel beside threads that compute (Linux)
 
 perf/figures measures what perf/FIGURES.md shows. PERF_STORE=DIR stores the figures of a table as
@@ -57,12 +57,8 @@ pub(crate) enum Command {
         #[arg(value_parser = PossibleValuesParser::new(targets::ALL.iter().map(|it| it.0)))]
         scenario: Vec<String>,
     },
-    /// Measures mainspring with and without each of its mechanisms.
-    Ablation {
-        /// The mechanisms to switch off, one at a time [default: all].
-        #[arg(value_parser = PossibleValuesParser::new(ablation::MECHANISMS.iter().map(|it| it.0)))]
-        mechanism: Vec<String>,
-    },
+    /// Measures mainspring with the heavy barrier, and with memory fences in its place.
+    Barrier,
     /// Counts the instructions for one message, or for one call among many handles. Needs valgrind.
     Count {
         /// The scenarios to count, `forms`, `hop`, or `crowds`, which fails if a call costs too much among 10,000
@@ -131,7 +127,7 @@ pub(crate) enum Command {
         /// The `mainspring` command, such as target/release/mainspring.
         binary: PathBuf,
     },
-    /// Runs one contender for `ablation` or `count`.
+    /// Runs one contender for `barrier` or `count`.
     #[command(hide = true)]
     Child(child::Job),
     /// Runs one form of receiving for `count`.

@@ -15,8 +15,8 @@
 //! | `mesh` | single messages between many tasks |
 //! | `singles`, `actors` | single messages through merges, groups and stages: in threads, and in tasks |
 //!
-//! To add a scenario, write its function and add it to the table. A test demands that the manual, a target or the
-//! ablation uses it.
+//! To add a scenario, write its function and add it to the table. A test demands that the manual, a target or
+//! `cargo perf barrier` uses it.
 
 mod actors;
 #[cfg(target_os = "linux")]

@@ -51,7 +51,6 @@ fn a_wrong_argument_ends_with_status_2_and_is_named() {
         ("--against x", "--against"),
         ("busy --rounds 0", "--rounds"),
         ("targets merge", "merge-2"),
-        ("ablation x", "pacing"),
         ("count x", "crowds"),
     ];
     for (arguments, hint) in wrong {
@@ -195,9 +194,9 @@ fn each_target_has_a_row() {
 }
 
 #[test]
-fn every_scenario_of_every_mechanism_can_be_measured() {
-    let record = stored("ablation");
-    assert!(record.len() > 20 && record[1..].iter().all(|it| it["peer"] == "without"));
+fn the_barrier_can_be_measured() {
+    let record = stored("barrier");
+    assert!(record.len() > 3 && record[1..].iter().all(|it| it["peer"] == "fences"));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A stream beside a disturbance: a thread that waits for the clock, idle lanes, or clones of a sender.
+//! A stream beside a disturbance: a thread that waits for the clock, or clones of a sender.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -9,7 +9,7 @@ use mainspring::{Engine, Seq};
 
 use super::{Load, flow, per, trips};
 use crate::contenders::{Clones, Contender, FanIn, Pair, Receiver, Sender};
-use crate::failure::{Failure, Result};
+use crate::failure::Result;
 use crate::load::Variant;
 use crate::message::{Expected, values};
 use crate::thread_group::ThreadGroup;
@@ -33,43 +33,6 @@ pub(super) fn beside_clock<C: Contender + AsRef<Engine>>(load: &Load) -> Result<
         drop(engine.close(Duration::ZERO));
         ns
     })
-}
-
-/// Where the idle lanes lead.
-#[derive(Clone, Copy)]
-pub(super) enum Idle {
-    /// To other receivers, ten to each.
-    Neighbours,
-    /// To the receiver of the stream.
-    Lanes,
-}
-
-/// Eight senders beside 10,000 idle lanes.
-///
-/// Each idle lane has had one message, since a sender joins the dispatcher only with its first.
-pub(super) fn beside_idle<C: FanIn>(load: &Load, idle: Idle) -> Result<f64> {
-    let contender = C::open(load)?;
-    let (sender, mut receiver) = contender.channel(load)?;
-    let (mut lanes, mut neighbours) = (Vec::new(), Vec::new());
-    let mut add_lanes = |count, sender: &C::Sender, receiver: &mut C::Receiver| {
-        for mut sender in vec![sender.clone(); count] {
-            sender.send(flow::WARM_UP)?;
-            receiver.recv()?;
-            lanes.push(sender);
-        }
-        Ok::<_, Failure>(())
-    };
-    match idle {
-        Idle::Lanes => add_lanes(10_000, &sender, &mut receiver)?,
-        Idle::Neighbours => {
-            for _ in 0..1_000 {
-                let (sender, mut receiver) = contender.channel(&load.with_capacity(16))?;
-                add_lanes(10, &sender, &mut receiver)?;
-                neighbours.push(receiver);
-            }
-        }
-    }
-    flow::stream(vec![sender; 8], receiver, load)
 }
 
 /// The time for a visit, while two other threads have a stream.

@@ -6,7 +6,7 @@
 use super::actors::{chat, merge_tasks, workers};
 #[cfg(target_os = "linux")]
 use super::bystander::bystander;
-use super::disturbed::{Idle, beside_clock, beside_idle, churn, visits};
+use super::disturbed::{beside_clock, churn, visits};
 use super::gateways::Reading::{Batches, Singles};
 use super::gateways::{gateway_tasks, gateways, stamped, stamped_crowd, stamped_trip};
 use super::groups::Access::{ByRef, ByValue};
@@ -149,10 +149,6 @@ pub(crate) static ALL: &[Scenario] = &[
     threads("bystander", 500, "the time that a pinned thread loses for each message to a sleeping receiver",
         runs!(bystander():)),
     threads("beside-clock", 2_000_000, "a stream, while a thread waits for the clock", runs!(beside_clock(): Alone)),
-    threads("idle-neighbours", 4_000_000, "eight senders, beside 10,000 idle lanes to other receivers",
-        runs!(beside_idle(Idle::Neighbours):)),
-    threads("idle-lanes", 4_000_000, "eight senders, beside 10,000 idle lanes to their receiver",
-        runs!(beside_idle(Idle::Lanes):)),
     threads("churn", 2_000_000, "clone, send and drop a `Sender`, beside a stream",
         runs!(churn(Lanes): Crossbeam Crossfire CrossfireSpin Rapidfire)),
     threads("churn-shared", 2_000_000, "clone, send and drop a `SharedSender`, beside a stream",
@@ -170,7 +166,6 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(ask(TwoWorkers): TokioMpsc Crossfire Rapidfire)),
     alone("local-one-to-one", 1_000_000, "one task sends to another, on one thread",
         runs!(task_stream(1, OneThread): Flume Crossfire Rapidfire)),
-    alone("local-request-reply", 125_000, "a request and its answer, on one thread", runs!(request_reply(OneThread):)),
     alone("local-ask", 125_000, "a request that carries its reply, on one thread",
         runs!(ask(OneThread): Crossfire Rapidfire)),
     threads("funnels", 500_000, "50 tasks receive from ten tasks each, with 16 slots for each sender",

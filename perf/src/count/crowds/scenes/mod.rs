@@ -290,7 +290,7 @@ fn reading_members(engine: &Engine, others: Others) -> Outcome {
 
 fn stuck_members(engine: &Engine, others: Others) -> Outcome {
     // A member is stuck once its inbox is full. Small inboxes shorten the set-up.
-    let group = engine.options().capacity(1_024).inbox(16).group()?;
+    let group = engine.options().capacity(1_024).group()?;
     let mut broadcaster = group.broadcaster();
     let stuck = others.crowd(engine, || Ok(group.subscribe_skipping()))?;
     let mut member = group.subscribe_skipping();
