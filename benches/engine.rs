@@ -36,11 +36,8 @@ mod engine {
     /// Passes that are timed together with one lane, at least.
     const PASSES: usize = 16;
 
-    /// Entries of an inbox: so many that no run goes to its overflow queue.
-    const INBOX: usize = 4_096;
-
     fn manual_engine() -> Engine {
-        let engine = Engine::builder().inbox(INBOX).drive(Drive::manual(|| {})).build();
+        let engine = Engine::builder().drive(Drive::manual(|| {})).build();
         engine.expect("the defaults are sound")
     }
 
@@ -262,7 +259,7 @@ mod engine {
         for count in [10_u64, 1_000, 10_000] {
             group.throughput(Throughput::Elements(count));
             group.bench_function(BenchmarkId::new("in turn", count), |b| {
-                let engine = Engine::builder().capacity(16).inbox(16).build();
+                let engine = Engine::builder().capacity(16).build();
                 let engine = engine.expect("the capacities are sound");
                 let mut channels: Vec<_> = (0..count).map(|_| engine.channel::<u64>()).collect();
                 let mut round = || {

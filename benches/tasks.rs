@@ -200,7 +200,7 @@ mod tasks {
         group.throughput(Throughput::Elements(STREAM));
         for tasks in [4_usize, 13, 100] {
             group.bench_function(BenchmarkId::new("tasks", tasks), |b| {
-                let engine = Engine::builder().capacity(16).inbox(16).build();
+                let engine = Engine::builder().capacity(16).build();
                 let (engine, executor) =
                     (engine.expect("the sizes are sound"), LocalExecutor::new());
                 let (mut senders, receivers): (Vec<_>, Vec<_>) =

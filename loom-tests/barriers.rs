@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Waker};
 
 use loom::thread;
+use mainspring::parts::WithInbox;
 use mainspring::parts::hold_shard;
 use mainspring::{Drive, Engine, Seq};
 

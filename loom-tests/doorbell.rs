@@ -5,6 +5,7 @@ use std::pin::Pin;
 
 use futures_core::Stream;
 use loom::thread;
+use mainspring::parts::WithInbox;
 use mainspring::parts::{hold_shard, idle_at_once, is_armed, pass_each_shard, passes_fences};
 use mainspring::{Engine, Notice, Receiver, Sender, Seq};
 

@@ -2,6 +2,7 @@
 //! commits past a new forwarder.
 
 use loom::thread;
+use mainspring::parts::WithInbox;
 use mainspring::{Event, Follower, ForwardReason, Receiver, Seq};
 
 use crate::harness::{models, must_reach, reach};

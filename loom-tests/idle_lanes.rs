@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use loom::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use loom::thread;
+use mainspring::parts::WithInbox;
 use mainspring::parts::{ReadySet, hold_shard, idle_at_once, pass_each_shard};
 use mainspring::{Engine, Receiver, Sender};
 

@@ -3,6 +3,7 @@
 use loom::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use loom::sync::{Arc, Mutex};
 use loom::thread;
+use mainspring::parts::WithInbox;
 use mainspring::parts::send_with_pass;
 use mainspring::{Drive, Engine, Event, Notice, RecvError, Seq, Ticket};
 

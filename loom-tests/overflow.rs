@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use loom::thread;
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Receiver, RecvError, Seq};
 
 use crate::harness::{models, must_reach, reach};

@@ -6,6 +6,7 @@
 use std::mem::ManuallyDrop;
 
 use loom::thread;
+use mainspring::parts::WithInbox;
 use mainspring::parts::send_with_pass;
 use mainspring::{Engine, Event, Outbox, Receiver, Sender, Seq, Target};
 

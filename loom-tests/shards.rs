@@ -1,6 +1,7 @@
 //! Several shards on one clock: their floors, shards that become one, gates over two of them, and the sweeper.
 
 use loom::thread;
+use mainspring::parts::WithInbox;
 use mainspring::parts::{idle_at_once, send_with_pass};
 use mainspring::{Engine, Event, Notice, Receiver, Sender, Seq};
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use loom::thread;
+use mainspring::parts::WithInbox;
 use mainspring::parts::hold_shard;
 use mainspring::{Closing, Drive, Engine, Receiver, RecvError};
 

@@ -21,12 +21,11 @@ models! {
     a_reader_of_the_clock_sees_the_state, 3, 200;
     the_last_owner_of_a_state_drops_it, 4, 200;
     a_wait_for_a_change_ends_with_it, 3, 500;
-    a_wait_for_a_change_ends_with_a_pass, 3, 300;
     a_task_that_waits_for_a_change_ends_with_it, 3, 50;
     a_wait_for_a_change_ends_with_the_engine, 2, 50;
     a_wait_for_a_change_ends_with_the_publisher, 2, 300;
-    the_end_comes_after_the_last_state, 3, 5000;
-    a_slot_with_a_pending_state_is_not_closed, 3, 2;
+    the_end_comes_after_the_last_state, 3, 2;
+    a_state_beside_the_end_is_read_or_comes_back, 2, 2;
     no_state_of_a_fenced_publisher_comes_after_the_fence, 5, 20;
     a_batch_is_seen_whole_or_comes_back, 5, 800;
     a_cut_sees_a_batch_whole, 3, 10_000;
@@ -44,7 +43,7 @@ fn a_state_is_read_whole_with_its_number() {
     let engine = engine(1, 1);
     let slot = engine.slot();
     let mut publisher = slot.publisher();
-    drop(publisher.publish(1_u64).unwrap());
+    publisher.publish(1_u64).unwrap();
     let reader = thread::spawn({
         let (mut latest, other) = (slot.latest(), slot.latest());
         move || {
@@ -58,40 +57,33 @@ fn a_state_is_read_whole_with_its_number() {
         }
     });
     for state in 2..=4 {
-        drop(publisher.publish(state).unwrap());
+        publisher.publish(state).unwrap();
     }
     drop(publisher);
     reader.join().unwrap();
 }
 
-/// A state waits for its number while another thread passes; a third reads meanwhile.
+/// A reader meets a state that has no number yet, while the publisher removes the state before it.
 fn a_pending_state_hides_no_other() {
-    must_reach(&["the first", "the second"]);
-    let engine = by_hand();
+    must_reach(&["the first", "a later one"]);
+    let engine = engine(1, 1);
     let slot = engine.slot();
     let mut publisher = slot.publisher();
-    drop(publisher.publish(1_u64).unwrap());
-    engine.pass();
-    let author = thread::spawn(move || {
-        drop(publisher.publish(2).unwrap());
-        drop(publisher.publish(3).unwrap());
-        publisher
-    });
+    publisher.publish(1_u64).unwrap();
     let reader = thread::spawn({
         let latest = slot.latest();
         move || {
             let state = latest.get().expect("one has its number");
-            reach(if *state == 1 { "the first" } else { "the second" });
+            reach(if *state == 1 { "the first" } else { "a later one" });
             assert_eq!(state.seq(), Seq::new(*state));
         }
     });
-    engine.pass();
-    let mut publisher = author.join().unwrap();
-    drop(publisher.publish(4).unwrap());
+    publish_all(&mut [publisher.stage(2)]).unwrap();
+    publisher.publish(3).unwrap();
     reader.join().unwrap();
 }
 
-/// A thread that reads a state's number off the clock finds the state, whichever thread passes.
+/// A thread that reads a state's number off the clock finds the state.
 fn a_reader_of_the_clock_sees_the_state() {
     must_reach(&["the clock covers it"]);
     let engine = by_hand();
@@ -105,9 +97,7 @@ fn a_reader_of_the_clock_sees_the_state() {
             }
         }
     });
-    let author = thread::spawn(move || drop(slot.publisher().publish(7)));
-    engine.pass();
-    author.join().unwrap();
+    slot.publisher().publish(7).unwrap();
     reader.join().unwrap();
 }
 
@@ -124,7 +114,7 @@ fn the_last_owner_of_a_state_drops_it() {
     let engine = engine(1, 1);
     let slot = engine.slot();
     let mut publisher = slot.publisher();
-    drop(publisher.publish(Counted(dropped.clone())).unwrap());
+    publisher.publish(Counted(dropped.clone())).unwrap();
     let reader = thread::spawn({
         let (latest, dropped) = (slot.latest(), dropped.clone());
         move || {
@@ -137,7 +127,7 @@ fn the_last_owner_of_a_state_drops_it() {
         }
     });
     let before = dropped.load(Relaxed);
-    drop(publisher.publish(Counted(dropped.clone())).unwrap());
+    publisher.publish(Counted(dropped.clone())).unwrap();
     if dropped.load(Relaxed) > before {
         reach("by the publisher");
     }
@@ -153,19 +143,7 @@ fn a_wait_for_a_change_ends_with_it() {
     let mut latest = slot.latest();
     let mut publisher = slot.publisher();
     let waiter = thread::spawn(move || **latest.wait_changed().unwrap());
-    drop(publisher.publish(7).unwrap());
-    assert_eq!(waiter.join().unwrap(), 7);
-}
-
-/// The number comes with a pass.
-fn a_wait_for_a_change_ends_with_a_pass() {
-    let engine = by_hand();
-    let slot = engine.slot();
-    let mut latest = slot.latest();
-    let mut publisher = slot.publisher();
-    drop(publisher.publish(7).unwrap());
-    let waiter = thread::spawn(move || **latest.wait_changed().unwrap());
-    engine.pass();
+    publisher.publish(7).unwrap();
     assert_eq!(waiter.join().unwrap(), 7);
 }
 
@@ -184,34 +162,50 @@ fn a_wait_for_a_change_ends_with_the_publisher() {
         }
         latest.seen()
     });
-    drop(publisher.publish(7).unwrap());
+    publisher.publish(7).unwrap();
     drop(publisher);
     assert_eq!(waiter.join().unwrap(), Seq::new(1), "the last state comes before the end");
 }
 
-/// The last publisher is dropped before its state has its number.
-fn the_end_comes_after_the_last_state() {
-    let engine = by_hand();
-    let slot = engine.slot();
-    let mut latest = slot.latest();
-    let mut publisher = slot.publisher();
-    drop(slot);
-    let waiter = thread::spawn(move || **latest.wait_changed().expect("one was put in"));
-    drop(publisher.publish(7).unwrap());
-    drop(publisher);
-    engine.pass();
-    assert_eq!(waiter.join().unwrap(), 7);
-}
-
 /// The reader looks once, so only the count of the publishers can tell it of the state.
-fn a_slot_with_a_pending_state_is_not_closed() {
-    let slot = by_hand().slot();
+fn the_end_comes_after_the_last_state() {
+    must_reach(&["closed"]);
+    let slot = engine(1, 1).slot();
     let (mut publisher, latest) = (slot.publisher(), slot.latest());
     drop(slot);
-    let reader = thread::spawn(move || (latest.is_closed(), latest));
-    let _publication = publisher.publish(7).unwrap();
+    let reader = thread::spawn(move || {
+        if latest.is_closed() {
+            reach("closed");
+            assert_eq!(latest.get().as_deref(), Some(&7));
+        }
+        latest
+    });
+    publisher.publish(7).unwrap();
     drop(publisher);
-    assert!(!reader.join().unwrap().0);
+    reader.join().unwrap();
+}
+
+/// The engine ends between the publisher's check and its claim.
+fn a_state_beside_the_end_is_read_or_comes_back() {
+    must_reach(&["published", "refused"]);
+    let engine = engine(1, 1);
+    let slot = engine.slot();
+    let (mut publisher, latest) = (slot.publisher(), slot.latest());
+    publisher.publish(1).unwrap();
+    let author = thread::spawn(move || (publisher.publish(2), publisher));
+    drop(engine.close(Duration::ZERO));
+    let meanwhile = *latest.get().unwrap();
+
+    match author.join().unwrap().0 {
+        Ok(_) => {
+            reach("published");
+            assert_eq!(*latest.get().unwrap(), 2);
+        }
+        Err(refused) => {
+            reach("refused");
+            assert_eq!((refused.into_inner(), meanwhile, *latest.get().unwrap()), (2, 1, 1));
+        }
+    }
 }
 
 /// A thread publishes while another takes over.
@@ -221,14 +215,14 @@ fn no_state_of_a_fenced_publisher_comes_after_the_fence() {
     let slot = engine.slot();
     let mut first = slot.publisher();
     let author = thread::spawn(move || match first.publish(1) {
-        Ok(mut published) => Some(published.stamp().unwrap()),
+        Ok(number) => Some(number),
         Err(refused) => {
             assert_eq!(refused.into_inner(), 1);
             None
         }
     });
     let mut second = slot.publisher();
-    let own = second.publish(2).unwrap().stamp().unwrap();
+    let own = second.publish(2).unwrap();
     let fence = second.began().unwrap();
     assert!(fence < own);
     match author.join().unwrap() {
@@ -251,9 +245,9 @@ fn a_batch_is_seen_whole_or_comes_back() {
         let outcome = publish_all(&mut [a.stage(1), b.stage(2)]);
         let back = (a.unstage(), b.unstage());
         match outcome {
-            Ok(mut published) => {
+            Ok(number) => {
                 assert_eq!(back, (None, None));
-                Some(published.stamp().unwrap())
+                Some(number)
             }
             Err(_) => {
                 assert_eq!(back, (Some(1), Some(2)));
@@ -284,7 +278,7 @@ fn a_cut_sees_a_batch_whole() {
     let engine = engine(1, 1);
     let (left, right) = (engine.slot(), engine.slot());
     let (mut a, mut b) = (left.publisher(), right.publisher());
-    drop(publish_all(&mut [a.stage(1), b.stage(1)]).unwrap());
+    publish_all(&mut [a.stage(1), b.stage(1)]).unwrap();
     let reader = thread::spawn({
         let (mut left, right) = (left.latest(), right.latest());
         move || {
@@ -297,7 +291,7 @@ fn a_cut_sees_a_batch_whole() {
             reach(if one == 1 { "before" } else { "after" });
         }
     });
-    drop(publish_all(&mut [a.stage(2), b.stage(2)]).unwrap());
+    publish_all(&mut [a.stage(2), b.stage(2)]).unwrap();
     reader.join().unwrap();
 }
 
@@ -307,7 +301,7 @@ fn a_state_is_kept_for_a_cut() {
     let engine = engine(1, 1);
     let slot = engine.slot();
     let mut publisher = slot.publisher();
-    drop(publisher.publish(1_u64).unwrap());
+    publisher.publish(1_u64).unwrap();
     let reader = thread::spawn({
         let (engine, latest) = (engine.clone(), slot.latest());
         move || {
@@ -319,10 +313,10 @@ fn a_state_is_kept_for_a_cut() {
             assert!(*newest >= *state);
         }
     });
-    drop(publisher.publish(2).unwrap());
-    drop(publisher.publish(3).unwrap());
+    publisher.publish(2).unwrap();
+    publisher.publish(3).unwrap();
     // In the memory of the second state, which no reader may use any more.
-    drop(publisher.publish(4).unwrap());
+    publisher.publish(4).unwrap();
     reader.join().unwrap();
 }
 
@@ -331,10 +325,10 @@ fn a_state_kept_for_a_cut_is_dropped_with_it() {
     let engine = engine(1, 1);
     let slot = engine.slot();
     let mut publisher = slot.publisher();
-    drop(publisher.publish(Arc::new(1)).unwrap());
+    publisher.publish(Arc::new(1)).unwrap();
     let cut = engine.cut().unwrap();
     let author = thread::spawn(move || {
-        drop(publisher.publish(Arc::new(2)).unwrap());
+        publisher.publish(Arc::new(2)).unwrap();
         publisher
     });
     let kept = Mutex::new(Some(cut));

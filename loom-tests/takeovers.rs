@@ -17,7 +17,6 @@ models! {
     a_takeover_wakes_its_receiver, 2, 10;
     a_takeover_beside_a_receiver_that_leaves, 2, 10;
     a_takeover_beside_the_end_of_the_engine, 1, 10;
-    a_takeover_beside_the_sweep_that_takes_its_note, 2, 10;
     the_last_two_clones_end_the_spares, 2, 2;
     a_spare_does_not_outlast_a_fence, 1, 2;
     a_receiver_leaves_beside_the_end_of_its_sender, 2, 10;
@@ -131,22 +130,6 @@ fn a_takeover_beside_the_end_of_the_engine() {
         assert_eq!(next(&mut rx), Err(TryRecvError::Closed));
     }
     reach(if is_sent { "sent" } else { "refused" });
-}
-
-/// The first message of a clone comes before a later stamped one, although the lane's note is that of an earlier clone.
-fn a_takeover_beside_the_sweep_that_takes_its_note() {
-    let engine = engine(2, 2);
-    let (mut other, _other_rx) = used_channel(&engine);
-    let (tx, mut rx) = with_empty_spare(&engine);
-    tx.clone().send(1).unwrap();
-    rx.try_recv().unwrap();
-
-    let visitor = visit(tx, 2);
-    // This call sweeps the first messages.
-    other.stamped().unwrap();
-    let _kept = visitor.join().unwrap();
-    let later = other.send_stamped(3).unwrap();
-    assert!(rx.try_recv().unwrap().0 < later);
 }
 
 /// E2.

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use loom::sync::Notify;
 use loom::thread;
-use mainspring::{Drive, Engine, Idle, Seq};
+use mainspring::Seq;
 
 use crate::harness::{models, must_reach, reach};
 use crate::marks::by_hand;
@@ -30,11 +30,6 @@ models! {
     a_task_wakes_for_the_progress_after_another, 2, 200;
     waits_for_different_progress_end, 1, 600;
     a_wait_for_the_progress_of_another_lane_ends, 2, 10;
-    a_dispatcher_thread_wakes_for_each_send, 1, 5000;
-    a_dispatcher_thread_wakes_a_waiter_for_the_clock, 0, 500;
-    a_dispatcher_thread_wakes_for_its_end, 2, 10;
-    a_dispatcher_thread_wakes_for_a_gate, 1, 10;
-    an_ending_dispatcher_thread_leaves_no_thread_parked, 1, 1000;
 }
 
 /// Where a task's thread sleeps.
@@ -331,82 +326,4 @@ fn a_wait_for_the_progress_of_another_lane_ends() {
     assert!(rx.try_recv().is_err());
     watcher.join().unwrap();
     drop((tx, rx, elsewhere, other));
-}
-
-/// An engine with a dispatcher thread that parks.
-fn with_thread(capacity: usize, inbox: usize) -> Engine {
-    let builder = Engine::builder().capacity(capacity).inbox(inbox);
-    builder.drive(Drive::thread(Idle::Park)).build().unwrap()
-}
-
-/// Neither receiver nor sender passes, only the dispatcher thread.
-fn a_dispatcher_thread_wakes_for_each_send() {
-    let engine = with_thread(2, 2);
-    let (mut tx, mut rx) = engine.channel::<u64>();
-    let sender = thread::spawn(move || {
-        tx.send(0).unwrap();
-        tx
-    });
-    assert_eq!(rx.recv().unwrap().1, 0);
-    let _tx = sender.join().unwrap();
-    drop(engine);
-}
-
-/// The second message gets its number from the dispatcher thread, while the thread that waits for that number parks.
-/// The receiver only takes what is there.
-fn a_dispatcher_thread_wakes_a_waiter_for_the_clock() {
-    let engine = with_thread(2, 1);
-    let (mut tx, mut rx) = engine.channel::<u64>();
-    stamp_by_pass(&mut tx, 0);
-    tx.send(1).unwrap();
-    let clock = engine.clock();
-    let waiter = thread::spawn(move || {
-        clock.wait_for(Seq::new(2)).unwrap();
-    });
-    // Lets the other threads run first.
-    thread::yield_now();
-    assert_eq!(rx.try_recv().unwrap().1, 0);
-    waiter.join().unwrap();
-    drop(engine);
-    std::mem::forget((tx, rx));
-}
-
-/// No lane and no receiver can wake it.
-fn a_dispatcher_thread_wakes_for_its_end() {
-    drop(with_thread(1, 1));
-}
-
-/// The last handle is dropped while a sender requests a pass, and a receiver parks.
-fn an_ending_dispatcher_thread_leaves_no_thread_parked() {
-    let engine = with_thread(2, 2);
-    let (mut tx, mut rx) = engine.channel::<u64>();
-    let sender = thread::spawn(move || {
-        tx.send(0).unwrap();
-        tx
-    });
-    drop(engine);
-    assert_eq!(rx.recv().unwrap().1, 0);
-    let _tx = sender.join().unwrap();
-}
-
-/// The author of the gate runs no pass, and passes no barrier but that of its request.
-fn a_dispatcher_thread_wakes_for_a_gate() {
-    let engine = with_thread(1, 1);
-    let opened = Arc::new(Notify::new());
-    let (tell, told) = std::sync::mpsc::channel();
-    let (tx, _rx) = engine.channel::<u8>();
-    let source = tx.source();
-    drop(tx);
-    thread::yield_now();
-    let then = {
-        let opened = opened.clone();
-        move |_| {
-            tell.send(()).unwrap();
-            opened.notify();
-        }
-    };
-    drop(engine.marker().gate_then(&[source], then).unwrap());
-    while told.try_recv().is_err() {
-        opened.wait();
-    }
 }

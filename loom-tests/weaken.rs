@@ -99,11 +99,7 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("lane.attention.fence=AcqRel", "lane.attention.light=none", SUBSCRIBER_WAKES),
     ("lane.attention.fence=none", "lane.attention.light=none", SUBSCRIBER_WAKES),
     ("doorbell.ring=Relaxed", "lane.attention.light=none", "a_poll_finds_a_lane_that_has_rung"),
-    (
-        "slot.leave=Relaxed",
-        "close.receiver.light=none",
-        "a_slot_with_a_pending_state_is_not_closed",
-    ),
+    ("slot.leave=Relaxed", "close.receiver.light=none", "the_end_comes_after_the_last_state"),
     (
         "berth.enter=Acquire",
         "close.receiver.light=none",

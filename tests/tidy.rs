@@ -10,8 +10,6 @@ mod layout;
 mod manual;
 #[path = "tidy/platforms.rs"]
 mod platforms;
-#[path = "tidy/released_paths.rs"]
-mod released_paths;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -384,10 +382,9 @@ fn words_and_names_that_say_nothing_are_absent() {
 
 /// `cargo test --workspace --all-features` is a newcomer's first command.
 #[test]
-fn the_tests_build_no_peer_and_no_switch_of_the_comparison() {
+fn the_tests_build_no_peer_of_the_comparison() {
     let locked = File::read("Cargo.lock").text;
     for package in ["perf", "crossbeam-channel", "kanal", "foca"] {
         assert!(!locked.contains(&format!("name = \"{package}\"")), "the workspace has {package}");
     }
-    assert_eq!(mainspring::parts::HAS_SWITCHES, option_env!("MAINSPRING_SWITCHES").is_some());
 }

@@ -49,7 +49,7 @@ fn explore(body: fn()) {
 
 /// Small: each place more is a word more for the model to explore.
 fn engine() -> Engine {
-    Engine::builder().capacity(2).inbox(2).build().expect("a small engine")
+    Engine::builder().capacity(2).build().expect("a small engine")
 }
 
 #[test]

@@ -38,7 +38,7 @@ pub(super) struct Reactor {
 impl Reactor {
     pub(super) fn new(engine: &Engine) -> io::Result<Self> {
         let poll = mio::Poll::new()?;
-        let engine_end = engine.options().name("sp session").capacity(1).inbox(2).channel();
+        let engine_end = engine.options().name("sp session").capacity(1).channel();
         Ok(Self {
             mailbox: Arc::new(Mailbox::new(poll.registry())?),
             poll,

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::thread::LocalKey;
 
 /// A number for reports.
 #[derive(Debug, Default)]
@@ -48,55 +49,66 @@ impl Count {
     }
 }
 
-thread_local!(static READS: Cell<u64> = const { Cell::new(0) });
+// What a thread has done, for the tests of costs. Only the feature `parts` counts.
+thread_local! {
+    static READS: Cell<u64> = const { Cell::new(0) };
+    static HEAVY_BARRIERS: Cell<u64> = const { Cell::new(0) };
+    static BURST_PAUSES: Cell<u64> = const { Cell::new(0) };
+    static YIELDS: Cell<u64> = const { Cell::new(0) };
+}
+
+#[inline(always)]
+fn count(counter: &'static LocalKey<Cell<u64>>) {
+    if cfg!(feature = "parts") {
+        counter.set(counter.get() + 1);
+    }
+}
 
 /// Counts that the calling thread reads the tail of a lane. Does nothing without debug assertions.
 #[inline(always)]
 pub(crate) fn count_read() {
     if cfg!(debug_assertions) {
-        READS.set(READS.get() + 1);
+        count(&READS);
     }
 }
 
 /// Returns how often the calling thread has read the tail of a lane; 0 without debug assertions.
+#[cfg(feature = "parts")]
 pub fn lane_reads() -> u64 {
     READS.get()
 }
 
-thread_local!(static HEAVY_BARRIERS: Cell<u64> = const { Cell::new(0) });
-
 /// Counts that the calling thread passes a heavy barrier.
 #[cfg_attr(loom, expect(dead_code, reason = "a model has only fences"))]
 pub(super) fn count_heavy_barrier() {
-    HEAVY_BARRIERS.set(HEAVY_BARRIERS.get() + 1);
+    count(&HEAVY_BARRIERS);
 }
 
 /// Returns how many heavy barriers the calling thread has passed.
+#[cfg(feature = "parts")]
 pub fn heavy_barriers() -> u64 {
     HEAVY_BARRIERS.get()
 }
 
-thread_local!(static BURST_PAUSES: Cell<u64> = const { Cell::new(0) });
-
 /// Counts that the calling thread pauses after a burst from a shared sender, or of stamps.
 pub(crate) fn count_burst_pause() {
-    BURST_PAUSES.set(BURST_PAUSES.get() + 1);
+    count(&BURST_PAUSES);
 }
 
 /// Returns how often the calling thread has paused after a burst from a shared sender, or of stamps.
+#[cfg(feature = "parts")]
 pub fn burst_pauses() -> u64 {
     BURST_PAUSES.get()
 }
 
-thread_local!(static YIELDS: Cell<u64> = const { Cell::new(0) });
-
 /// Counts that the calling thread yields its core.
 #[cfg_attr(loom, expect(dead_code, reason = "a model has no cores"))]
 pub(super) fn count_yield() {
-    YIELDS.set(YIELDS.get() + 1);
+    count(&YIELDS);
 }
 
 /// Returns how often the engine has had the calling thread yield its core.
+#[cfg(feature = "parts")]
 pub fn yields() -> u64 {
     YIELDS.get()
 }

@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Event, Merge, Notice};
 
 use super::{asked_by, kept_by};

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Arena, Engine, Frame};
 
 use super::{asked_by, kept_by};

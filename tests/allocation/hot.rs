@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use mainspring::parts::WithInbox;
 use mainspring::{Arena, Engine, Event, Frame, Merge, Receiver, Sender, TryRecvError, parts};
 
 use super::asked_by;

@@ -30,6 +30,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{
     Drive, Engine, Event, Outbox, Receiver, Sender, SharedSending, Target, TryRecvError, parts,
 };

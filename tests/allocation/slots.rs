@@ -11,10 +11,9 @@ fn states_allocate_nothing() {
     let engine = Engine::new();
     let slot = engine.slot();
     let (mut publisher, mut latest) = (slot.publisher(), slot.latest());
-    assert_allocates_nothing("publishing", || drop(publisher.publish([1_u64; 16]).unwrap()));
-    assert_allocates_nothing("conflating", || drop(publisher.conflate([2; 16]).unwrap()));
+    assert_allocates_nothing("publishing", || _ = publisher.publish([1_u64; 16]).unwrap());
     assert_allocates_nothing("publishing and reading", || {
-        drop(publisher.publish([3; 16]).unwrap());
+        publisher.publish([3; 16]).unwrap();
         assert_eq!(latest.get().unwrap()[0], 3);
     });
     assert_allocates_nothing("reading", || assert_eq!(latest.read().unwrap()[0], 3));
@@ -33,17 +32,17 @@ fn slots_leave_nothing_behind() {
         let cycle = || {
             let (one, other) = (engine.slot(), engine.slot());
             let (mut a, mut b) = (one.publisher(), other.publisher());
-            drop(a.publish([1_u64; 4]).unwrap());
-            drop(publish_all(&mut [a.stage([2; 4]), b.stage(2_u8)]).unwrap());
+            a.publish([1_u64; 4]).unwrap();
+            publish_all(&mut [a.stage([2; 4]), b.stage(2_u8)]).unwrap();
             engine.pass();
             let (mut latest, cut) = (one.latest(), engine.cut().unwrap());
-            drop(a.conflate([3; 4]).unwrap());
-            drop(a.conflate([4; 4]).unwrap());
+            a.publish([3; 4]).unwrap();
+            a.publish([4; 4]).unwrap();
             engine.pass();
             assert_eq!(*cut.read(&latest).unwrap().unwrap(), [2; 4]);
             let mut second = one.publisher();
             let kept = latest.get().unwrap();
-            drop(second.publish([5; 4]).unwrap());
+            second.publish([5; 4]).unwrap();
             latest.read();
             drop((one, a, second, latest, cut));
             assert_eq!(*kept, [4; 4]);
@@ -61,7 +60,7 @@ fn an_idle_slot_takes_this_many_bytes() {
     let bytes = kept_by(|| {
         for state in 0..1000_u64 {
             let slot = engine.slot();
-            drop(slot.publisher().publish(state).unwrap());
+            slot.publisher().publish(state).unwrap();
             readers.push(slot.latest());
         }
     });
@@ -71,10 +70,9 @@ fn an_idle_slot_takes_this_many_bytes() {
     assert_eq!(asked_by(|| drop(readers)), (0, 0));
 }
 
-/// Goal: conflated states take no memory between two passes, however many they are. Method: a hundred thousand states,
-/// beside a few waiting marks.
+/// Marks that wait for a manual pass hold no state back.
 #[test]
-fn conflated_states_take_no_memory() {
+fn replaced_states_take_no_memory_between_manual_passes() {
     let engine = Engine::builder().drive(Drive::manual(|| {})).build().unwrap();
     let slot = engine.slot();
     let (mut publisher, marker) = (slot.publisher(), engine.marker());
@@ -83,11 +81,9 @@ fn conflated_states_take_no_memory() {
             if state.is_multiple_of(10_000) {
                 drop(marker.submit());
             }
-            drop(publisher.conflate(state).unwrap());
+            publisher.publish(state).unwrap();
         }
     });
     assert!(bytes < 50_000, "{bytes} bytes");
-    engine.pass();
-    assert_eq!(engine.clock().now().get(), 11);
     assert_eq!(slot.latest().get().as_deref(), Some(&99_999));
 }

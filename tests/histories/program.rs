@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use mainspring::node::{Node, NodeId, Topic};
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Receiver};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;

@@ -71,8 +71,8 @@ struct World {
 
 impl World {
     fn new(careless: bool) -> Result<Self, Box<dyn Error>> {
-        // Small, so that lanes are often full and inboxes overflow.
-        let engine = Engine::builder().capacity(4).inbox(2).drive(Drive::manual(|| {})).build()?;
+        // Small, so that lanes are often full.
+        let engine = Engine::builder().capacity(4).drive(Drive::manual(|| {})).build()?;
         let (group, auditor, mut office) = (engine.group(), engine.receiver(), engine.outbox());
         let shard = |parity| Shard { parity, inbox: group.subscribe(), sums: Vec::new() };
         let (shards, tellers) = ([0, 1].map(shard), [0, 1].map(|_| group.broadcaster()));

@@ -53,6 +53,7 @@ impl Floor {
     }
 
     /// Returns how much of a clock is handed out. The caller has read the clock before. Wait-free.
+    #[cfg(feature = "parts")]
     #[inline]
     pub fn cap(&self, clock: u64) -> u64 {
         self.cap_below(clock, clock)

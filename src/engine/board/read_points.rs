@@ -48,7 +48,7 @@ pub(crate) trait VersionStore: Send + Sync {
 }
 
 /// The sequence numbers at which the cuts of an engine read.
-#[expect(missing_debug_implementations, reason = "for the engine and its models")]
+#[allow(missing_debug_implementations, reason = "for the engine and its models")]
 pub struct ReadPoints {
     /// How many cells are in use, or about to be.
     used: AtomicUsize,

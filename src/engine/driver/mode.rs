@@ -5,20 +5,21 @@ use std::sync::Arc;
 
 /// Which threads run the dispatcher.
 ///
-/// [Embedding](crate::embedding#drives) compares the drives.
+/// [Embedding](crate::manual::embedding#drives) compares the drives.
 ///
 /// # Blocking
 ///
 /// Each method says what it waits for. This section is for a program that has to go on while one of its threads is
-/// suspended. It describes the default drive. A *short lock* is never held during a wait. The allocator can have locks,
-/// too.
+/// suspended. It does not describe manual passes. A *short lock* is never held during a wait. The allocator can have
+/// locks, too.
 ///
-/// **These calls can hold a [shard](crate::how_it_works#words)**, so a thread that is suspended in one can stop a
-/// channel:
+/// **These calls can hold a [shard](crate::manual::how_it_works#words)**, so a thread that is suspended in one can stop
+/// a channel:
 ///
 /// - Receiving, and making or dropping a receiver.
 /// - Each call of a group or an outbox. Its members and writers share one shard, and stop each other.
-/// - Gates, fences, notices, closing a receiver or the engine, `Engine::pass`, and uniting two shards.
+/// - Gates, fences, notices, closing a receiver or the engine, and uniting two shards.
+/// - `Engine::pass`, and so the thread of [`Drive::Thread`].
 /// - `Sender::source`, and the drop of a sender that a gate waits for, or whose receiver has left.
 /// - A sender that needs a number while a gate, a fence, a notice or an outbox's mark waits for a pass, or after it was
 ///   fenced or closed.
@@ -42,8 +43,7 @@ use std::sync::Arc;
 /// - `send_stamped` waits for the holder of its shard. So can a `try_` call that finds nothing, a thread's batch that
 ///   is not full, and a receiver's `is_closed` after its last source has ended.
 /// - A waiter for the clock waits for the thread that has the sweeper's list, whichever channel that thread uses. That
-///   can be another waiter, a busy receiver, a `send_stamped` after the first message of any lane, or the drop of a
-///   sender.
+///   can be another waiter, a busy receiver, a call of `Engine::pass`, or the drop of a sender.
 /// - A claim that a reader can look up, such as a reservation, takes one of the engine's 13 *places for claims* for a
 ///   few instructions. It waits if suspended threads have all of them.
 /// - While over 1,024 changes wait for another thread's pass, a call that adds one, such as the drop of a receiver,
@@ -54,7 +54,7 @@ use std::sync::Arc;
 ///
 /// **An empty `try_recv` is wait-free** while nothing is sent, and no sender comes or goes, except for a rare sweep.
 /// But it needs a pass while claimed numbers of its shard are not handed out yet. It always needs one at a receiver
-/// that has a prepared notice, is in a follower's group, or has more than 64 outboxes. In the other drives, senders
+/// that has a prepared notice, is in a follower's group, or has more than 64 outboxes. With manual passes, senders
 /// count towards these 64.
 ///
 /// # Which call runs your code
@@ -74,23 +74,18 @@ pub enum Drive {
     /// The threads that need progress run it. This is the default.
     ///
     /// These are receivers that find nothing, and broadcasters and outboxes that wait. A `Sender` that waits for a
-    /// sequence number [claims it without a pass](crate::how_it_works#lock-free-senders), and so does a waiter for the
-    /// clock. While no thread needs progress, no message gets a sequence number, and the clock stands still.
-    ///
-    /// Only with this drive does the dispatcher have several [shards](crate::how_it_works#words), so that channels do
-    /// not wait for each other's passes.
+    /// sequence number [claims it without a pass](crate::manual::how_it_works#lock-free-senders), and so does a waiter
+    /// for the clock. While no thread needs progress, no message gets a sequence number, and the clock stands still.
     #[default]
     Callers,
-    /// A thread of its own runs it. Made by [`Drive::thread`] and [`Drive::named_thread`].
+    /// A thread of its own runs it, beside the callers. Made by [`Drive::thread`] and [`Drive::named_thread`].
     ///
-    /// Messages get their sequence numbers although no thread waits for them, so the clock moves while every receiver
-    /// is busy. Sending, joining and leaving never run a pass. At most, they wake the dispatcher thread. Waiting
-    /// receivers leave the passes to it, too. Calls that wait for a sequence number (`send_stamped`, `wait_for`,
-    /// `catch_up`, …) run passes beside it.
+    /// The thread calls [`Engine::pass`](crate::Engine::pass) again and again. So messages get their sequence numbers
+    /// although no thread waits for them, and the clock moves while every receiver is busy. All other calls work as
+    /// with [`Callers`](Self::Callers). To keep them from running passes, take [`Drive::manual`].
     ///
     /// The thread ends when the last [`Engine`](crate::Engine) handle is dropped, or when the engine is closed. The
-    /// remaining senders and receivers work on as with [`Callers`](Self::Callers). So keep a handle as long as you want
-    /// the thread.
+    /// remaining senders and receivers work on. So keep a handle as long as you want the thread.
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -113,7 +108,8 @@ pub enum Drive {
     /// drive call the hook instead, which means: a pass is due.
     ///
     /// Calls that wait (`recv`, `send` to a full lane, `send_stamped`, `wait_for`) park until another thread runs a
-    /// pass. A program with one thread uses the `try_` forms. Keep an engine handle: without one, no pass can run.
+    /// pass. A program with one thread uses the `try_` forms. Keep an engine handle: without one, no pass can run. The
+    /// state of a [`Slot`](crate::Slot) needs no pass.
     ///
     /// A pass assigns the numbers of each lane's messages together. The order of the lanes is not promised. If a script
     /// needs an order over several targets, use an [`Outbox`](crate::Outbox).
@@ -154,7 +150,7 @@ pub enum Idle {
     Spin,
     /// Yields to other threads, and then runs the next pass.
     Yield,
-    /// Polls for a moment, if that has paid lately, and then parks until a pass is due. This is the default.
+    /// Polls for a moment, if that has paid lately, and then parks until the next message. This is the default.
     #[default]
     Park,
 }

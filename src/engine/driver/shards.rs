@@ -7,8 +7,7 @@
 //! ```
 //!
 //! Each receiver, group and outbox begins with a shard of its own. A sender has the shard of its receiver, and a
-//! subscriber that of its group. With a dispatcher thread, with manual passes and in a follower, the engine has one
-//! shard.
+//! subscriber that of its group. With manual passes and in a follower, the engine has one shard.
 //!
 //! **Uniting.** A broadcast, the order of an outbox and a merge each need one pass over several inboxes. So the call
 //! that connects two shards [unites](Shard::unite) them, for good. The heavier one absorbs the other, and becomes

@@ -13,9 +13,7 @@ use crate::engine::lane::Notice;
 pub enum BuildError {
     /// The capacity is 0. A lane must hold at least one message.
     ZeroCapacity,
-    /// The inbox size is 0. An inbox allocates at least one entry ahead.
-    ZeroInbox,
-    /// This capacity or inbox size is above 2³¹.
+    /// This capacity is above 2³¹.
     TooLarge(usize),
     /// The sequence numbers start after this one, which is not below 2⁶³. They could run out.
     SeqTooLarge(u64),
@@ -73,8 +71,7 @@ impl_error! {
     BuildError {
         Self::ZeroCapacity =>
             "a lane holds at least one message; to know when one has its place, use send_stamped",
-        Self::ZeroInbox => "an inbox holds at least one entry",
-        Self::TooLarge(size) => format_args!("{size} is more than the 2^31 that a lane or an inbox can hold"),
+        Self::TooLarge(size) => format_args!("{size} is more than the 2^31 messages that a lane can hold"),
         Self::NoThread => "the dispatcher thread could not be started",
         Self::SpinNeedsCallers => "spinning ends run their own passes, so they need Drive::Callers",
         Self::SeqTooLarge(seq) => format_args!("numbers after {seq} could run out; start below 2^63"),

@@ -7,8 +7,8 @@
 pub enum RecvError {
     /// No message will come: the receiver has received everything, and its last source is gone.
     ///
-    /// Or the engine was [closed](crate::Engine::close). Or a pass has [panicked](crate::embedding#panics), which would
-    /// be a bug of the engine.
+    /// Or the engine was [closed](crate::Engine::close). Or a pass has [panicked](crate::manual::embedding#panics),
+    /// which would be a bug of the engine.
     Closed,
     /// A [`Notice`](crate::Notice) comes next, which is no message.
     ///

@@ -7,7 +7,7 @@ use crate::engine::clock::Seq;
 /// The wait can never succeed.
 ///
 /// - The engine was [closed](crate::Engine::close). Then its clock stands still for ever. That is also so if a pass has
-///   [panicked](crate::embedding#panics), which would be a bug of the engine.
+///   [panicked](crate::manual::embedding#panics), which would be a bug of the engine.
 /// - Or the last publisher of a [`Slot`](crate::Slot) was dropped, so no new state will come.
 /// - Or a [stage](crate::Receiver::stage) has ended early, before it had handled so much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

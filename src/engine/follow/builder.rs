@@ -26,7 +26,7 @@ use crate::engine::receive::Receiver;
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct FollowerBuilder {
-    builder: Builder,
+    pub(crate) builder: Builder,
 }
 
 impl FollowerBuilder {
@@ -39,13 +39,6 @@ impl FollowerBuilder {
     /// A forwarder can be that far ahead of the others before it has to wait.
     pub fn capacity(self, messages: usize) -> Self {
         Self { builder: self.builder.capacity(messages) }
-    }
-
-    /// Sets how many entries an inbox allocates ahead: 16 by default, rounded up to a power of two.
-    ///
-    /// An entry is a run of messages of one forwarder, whose numbers are adjacent or within 64.
-    pub fn inbox(self, entries: usize) -> Self {
-        Self { builder: self.builder.inbox(entries) }
     }
 
     /// Sets the highest number that is settled from the beginning: none by default.
@@ -68,7 +61,7 @@ impl FollowerBuilder {
     ///
     /// # Errors
     ///
-    /// If a size is 0 or too large, if the numbers start too high, or if the thread of
+    /// If the capacity is 0 or too large, if the numbers start too high, or if the thread of
     /// [`Drive::Thread`] could not be started.
     pub fn build(self) -> Result<Follower, BuildError> {
         Ok(Follower { engine: self.builder.build_with(SeqMode::Explicit)? })
@@ -79,7 +72,7 @@ impl FollowerBuilder {
 #[derive(Debug)]
 #[must_use]
 pub struct FollowerOptions<'a, T> {
-    options: Options<'a, T>,
+    pub(crate) options: Options<'a, T>,
 }
 
 impl<'a, T: Send + 'static> FollowerOptions<'a, T> {
@@ -97,16 +90,11 @@ impl<'a, T: Send + 'static> FollowerOptions<'a, T> {
         Self { options: self.options.capacity(messages) }
     }
 
-    /// Sets how many entries the receiver's inbox allocates ahead, rounded up to a power of two.
-    pub fn inbox(self, entries: usize) -> Self {
-        Self { options: self.options.inbox(entries) }
-    }
-
     /// Creates a receiver with these properties.
     ///
     /// # Errors
     ///
-    /// If a size is 0 or too large.
+    /// If the capacity is 0 or too large.
     pub fn receiver(self) -> Result<Receiver<T>, BuildError> {
         self.options.receiver()
     }
@@ -115,7 +103,7 @@ impl<'a, T: Send + 'static> FollowerOptions<'a, T> {
     ///
     /// # Errors
     ///
-    /// If a size is 0 or too large.
+    /// If the capacity is 0 or too large.
     pub fn group(self) -> Result<FollowerGroup<T>, BuildError> {
         self.options.group().map(FollowerGroup::new)
     }
@@ -124,7 +112,7 @@ impl<'a, T: Send + 'static> FollowerOptions<'a, T> {
     ///
     /// # Errors
     ///
-    /// If a size is 0 or too large.
+    /// If the capacity is 0 or too large.
     pub fn channel(self) -> Result<(Forwarder<T>, Receiver<T>), BuildError> {
         self.receiver().map(Forwarder::with)
     }

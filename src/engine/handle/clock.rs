@@ -12,8 +12,8 @@ use crate::sync::{Arc, ThreadBudget};
 
 /// Tells the last sequence number that was assigned, and waits for a number.
 ///
-/// This is a handle. Clones belong to the same engine. [Progress](mod@crate::progress) compares the clock with the
-/// progress of receivers.
+/// This is a handle. Clones belong to the same engine. [Progress](mod@crate::manual::progress) compares the clock with
+/// the progress of receivers.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -96,7 +96,7 @@ impl Clock {
     ///
     /// Blocks the thread until then, and has messages numbered as the [`Drive`](crate::Drive) allows, also for
     /// receivers that are not reading. Beside traffic, it learns of their messages
-    /// [within about a millisecond](crate::how_it_works#promises). In a task, use
+    /// [within about a millisecond](crate::manual::how_it_works#promises). In a task, use
     /// [`reached`](Self::reached).
     ///
     /// # Errors

@@ -7,8 +7,8 @@ use crate::engine::receive::Endpoint;
 
 /// A report on a closed engine: what was not received, and why. Returned by [`Engine::close`](crate::Engine::close).
 ///
-/// It prints as text, with a line for each receiver that left something. [Embedding](crate::embedding#closing) says how
-/// a program ends.
+/// It prints as text, with a line for each receiver that left something. [Embedding](crate::manual::embedding#closing)
+/// says how a program ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]

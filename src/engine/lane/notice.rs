@@ -15,7 +15,8 @@ use crate::sync::{Arc, Mutex};
 
 /// An event for one receiver, besides its messages: a value of any type. Clones share the value.
 ///
-/// [`Engine::notify`](crate::Engine::notify) delivers it. [Events](crate::own_events#notices) says when to use one.
+/// [`Engine::notify`](crate::Engine::notify) delivers it. [Events](crate::manual::own_events#notices) says when to use
+/// one.
 ///
 /// ```
 /// use mainspring::Notice;

@@ -1,4 +1,4 @@
-//! A lane with both of its ends in one value, for benches and fuzzing.
+//! A lane with both of its ends in one value, for tests.
 
 use super::close::ClosingFlag;
 use super::consumer::Consumer;
@@ -8,7 +8,7 @@ use crate::engine::clock::Seq;
 use crate::sync::Arc;
 
 /// The ring of a lane without a dispatcher. One thread at a time uses it, so `push` can tell `pop` what is readable.
-#[expect(missing_debug_implementations, reason = "for benches")]
+#[expect(missing_debug_implementations, reason = "for tests")]
 pub struct Ring<T> {
     producer: Producer<T>,
     consumer: Consumer<T>,

@@ -20,7 +20,7 @@ const LANES_PER_PASS: usize = 64;
 /// - An [`Outbox`](crate::Outbox) sends a message to all members, to the member that a key selects, or to the member
 ///   whose turn is next.
 ///
-/// The page [Groups](crate::groups) compares these, and shows how to deal with slow members.
+/// The page [Groups](crate::manual::groups) compares these, and shows how to deal with slow members.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -168,7 +168,7 @@ impl<T: Send + 'static> Group<T> {
     ///
     /// # Blocking
     ///
-    /// Unites the [shards](crate::how_it_works#words) of the group and the receiver, for good.
+    /// Unites the [shards](crate::manual::how_it_works#words) of the group and the receiver, for good.
     /// Waits while another thread runs a pass of either.
     ///
     /// # Errors

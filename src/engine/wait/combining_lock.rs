@@ -42,7 +42,7 @@ const POISONED: u8 = 1;
 const RETIRED: u8 = 2;
 
 /// A lock around a `C`, whose holder learns at the release whether another thread has asked for its work.
-#[expect(missing_debug_implementations, reason = "for the engine and its models")]
+#[allow(missing_debug_implementations, reason = "for the engine and its models")]
 #[derive(Default)]
 #[repr(C)]
 pub struct CombiningLock<C> {
@@ -154,7 +154,7 @@ impl<C> CombiningLock<C> {
 
 /// The locked value. Dropping the guard without [`release`](CombiningGuard::release), as a panic does, poisons the
 /// lock.
-#[expect(missing_debug_implementations, reason = "for the engine and its models")]
+#[allow(missing_debug_implementations, reason = "for the engine and its models")]
 pub struct CombiningGuard<'a, C> {
     lock: &'a CombiningLock<C>,
     /// The guard is like a mutable reference: threads can share it only if they can share the value.

@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Seq, parts};
 
 use crate::support::channels::stream;

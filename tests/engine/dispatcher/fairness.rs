@@ -10,6 +10,7 @@ use std::thread;
 use crate::support::channels::stream;
 use crate::support::waiters::parked_receiver;
 use crate::support::{ByHand, Drops, to_the_end, until_kicked_since};
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Event, Receiver, Sender, TrySendError, parts};
 
 /// Passes until a message has its number, whatever other lanes send.

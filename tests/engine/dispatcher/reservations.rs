@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Event, Receiver, Sender, parts};
 
 use crate::support::channels::used_channel;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::parts::{hold_shard, is_open, open_with_next_call};
 use mainspring::{Engine, Event, Merge, Notice, Reason, Receiver, Sender, Seq};
 

@@ -2,6 +2,7 @@
 
 use std::task::Poll;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, TryRecvError, parts};
 
 use crate::support::channels::known_lanes;

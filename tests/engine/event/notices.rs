@@ -12,6 +12,7 @@ use crate::support::executors::block_on;
 use crate::support::{
     Counted, Drops, OnDrop, by_hand, engines, repeats, seq, to_the_end, until, until_kicked_since,
 };
+use mainspring::parts::WithInbox;
 use mainspring::{
     AddressError, Drive, Engine, Event, Idle, Merge, Notice, NotifyError, Receiver, RecvError,
     RecvTimeoutError, TryRecvError, WaitError, parts,

@@ -8,6 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::support::{follower_by_hand, seq, to_the_end};
+use mainspring::parts::WithInbox;
 use mainspring::{
     AddressError, AdvanceError, Engine, Event, Follower, ForwardReason, Forwarder, Receiver,
     RecvError, TryForwardError, TryRecvError,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::thread;
 
 use crate::support::{Drops, follower_by_hand, seq, to_the_end};
+use mainspring::parts::WithInbox;
 use mainspring::{
     Event, Follower, FollowerGroup, ForwardReason, Forwarder, Receiver, RecvError, TryForwardError,
 };

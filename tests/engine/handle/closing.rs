@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::thread;
 
 use crate::support::{Counted, Drops, OnDrop, to_the_end, until_kicked_since};
+use mainspring::parts::WithInbox;
 use mainspring::{
     Address, AddressError, Engine, Event, Outbox, Receiver, RecvError, Sender, Seq, StampedError,
     TryRecvError, parts,

@@ -17,6 +17,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Idle, Reason, RecvError, TrySendError, WaitError};
 
 use crate::support::{Counted, Drops};

@@ -5,6 +5,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 
 use crate::support::{OnDrop, to_the_end};
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine};
 
 /// Goal: no message waits for its number until the receiver comes back. Method: the ring of an inbox is one short of

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Outbox, Receiver, Sender, Target, TryRecvError, parts};
 use parking_lot::Mutex;
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::parts::{allow_recalls, recall};
 use mainspring::{Engine, Event, Receiver, Sender};
 

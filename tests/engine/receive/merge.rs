@@ -11,6 +11,7 @@ use crate::support::{
     Drops, Letter, assert_whole, by_hand, listen_by, repeats, seq, to_the_end, until_kicked_since,
     write,
 };
+use mainspring::parts::WithInbox;
 use mainspring::{
     Engine, Event, Merge, Receiver, RecvError, RecvTimeoutError, Sender, Seq, TryRecvError, parts,
 };

@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::support::{by_hand, repeats, seq, to_the_end, until, until_kicked_since};
+use mainspring::parts::WithInbox;
 use mainspring::{
     Drive, Engine, Event, Progress, Receiver, RecvError, Seq, TryRecvError, WaitError,
     WaitTimeoutError, parts,

@@ -24,6 +24,7 @@ mod shared;
 use std::thread;
 
 use crate::support::{Drops, by_hand_with, to_the_end};
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Group, Receiver, RecvError, Seq, TryRecvError, TrySendError, parts};
 
 /// An engine, and a group of it with lanes of this capacity.

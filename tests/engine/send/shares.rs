@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
 
 use crate::support::{Drops, to_the_end, until_kicked_since};
+use mainspring::parts::WithInbox;
 use mainspring::{
     AddressError, Engine, Reason, Receiver, RecvError, Seq, StampedError, TrySendError,
 };

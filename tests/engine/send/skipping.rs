@@ -6,6 +6,7 @@ use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::{
     Broadcaster, Drive, Engine, Event, Group, Merge, Notice, Receiver, Seq, Skipped, TryRecvError,
     TrySendError,

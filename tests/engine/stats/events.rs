@@ -10,6 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::support::to_the_end;
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Follower, Receiver, Sender, Stats, parts};
 use parking_lot::Mutex;
 use tracing::dispatcher::with_default;

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::support::executors::stall;
 use crate::support::to_the_end;
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Follower, Merge, Receiver, ReceiverStats, Seq};
 
 fn timed() -> Engine {
@@ -278,7 +279,6 @@ fn a_lag_under_traffic_is_possible() {
             let mut asked = 0;
             while let [receiver] = &watched.stats().receivers[..] {
                 assert!(receiver.lag_time.unwrap() <= began.elapsed() * 9 / 8);
-                assert!(receiver.inbox_len <= receiver.inbox_capacity);
                 assert!(receiver.handled.unwrap() <= watched.clock().now());
                 asked += 1;
             }
@@ -297,34 +297,6 @@ fn a_lag_under_traffic_is_possible() {
         drop(rx);
         watch.join().unwrap();
     });
-}
-
-/// Goal: the fill of an inbox is the number of its waiting runs, and its capacity is no less. Method: a ring of four
-/// entries gets six runs, which are read.
-#[test]
-fn an_inbox_has_a_fill() {
-    let builder = Engine::builder().drive(Drive::manual(|| {})).inbox(4);
-    let engine = builder.build().unwrap();
-    let (mut tx, mut rx) = engine.channel();
-    let fill = |rx: &Receiver<u32>| {
-        let stats = of(&engine, rx);
-        (stats.inbox_len, stats.inbox_capacity)
-    };
-    for round in 0..5 {
-        assert_eq!(fill(&rx), (0, 4), "round {round}");
-        for n in 1..=6 {
-            tx.send(n).unwrap();
-            engine.run_until_idle();
-            assert_eq!(fill(&rx), (n as usize, (n as usize).max(4)));
-        }
-        for n in 1..=3 {
-            assert_eq!(rx.try_recv().unwrap().1, n);
-            assert_eq!(fill(&rx), (6 - n as usize, (6 - n as usize).max(4)));
-        }
-        while rx.try_recv().is_ok() {}
-        engine.run_until_idle();
-        while rx.try_recv().is_ok() {}
-    }
 }
 
 /// Goal: unnamed receivers and outboxes are told apart by their numbers, and names are where a reader looks for them.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::support::executors::stall;
 use crate::support::{by_hand_with, to_the_end};
+use mainspring::parts::WithInbox;
 use mainspring::{
     Drive, Engine, HeldUp, LaneStats, OutboxStats, Receiver, ReceiverStats, SendTimeoutError,
     Stats, TryRecvError, TrySendError, parts,

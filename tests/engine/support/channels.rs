@@ -1,5 +1,6 @@
 //! Channels that have been in use. The engine treats a lane by its past: it rings, streams, or is idle.
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Merge, Receiver, Sender, TryRecvError};
 
 /// More messages than a sender passes fences for.

@@ -9,6 +9,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::support::{Drops, by_hand_with, repeats, to_the_end, until, until_kicked_since};
+use mainspring::parts::WithInbox;
 use mainspring::{
     AddressError, Drive, Engine, Event, Reason, RecvError, RecvTimeoutError, SendTimeoutError, Seq,
     StampedError, TryRecvError, TrySendError, WaitError, WaitTimeoutError, parts,

@@ -3,6 +3,7 @@
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Group, Idle, Merge, Receiver, TryRecvError, parts};
 use smol::stream::Stream;
 

@@ -23,6 +23,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use mainspring::parts::WithInbox;
 use mainspring::{
     Address, Drive, Engine, Frame, Group, Idle, Progress, Receiver, Reply, Seq, SharedBroadcaster,
     SharedPublisher, SharedSender, Slot,

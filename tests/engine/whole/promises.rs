@@ -14,6 +14,7 @@ use crate::support::{
     Letter, assert_complete, assert_dense, assert_in_order, assert_whole, listen, listen_by, read,
     to_the_end, until, write,
 };
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Event, Seq, TryRecvError};
 
 /// **O1.** Goal: every message gets the next number, over all channels of the engine. Method: four authors write to

@@ -8,6 +8,7 @@ use crate::support::{
     Counted, Drops, Letter, OnDrop, assert_whole, by_hand_with, listen, to_the_end, until,
     until_kicked_since,
 };
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Reason, Receiver, RecvError, Sender, Seq, parts};
 
 /// Goal: slots are freed at once, not when many of them are read. Method: a lane of 1,024, a thread that sends 1,025;

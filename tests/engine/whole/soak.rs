@@ -29,6 +29,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
+use mainspring::parts::WithInbox;
 use mainspring::{Address, Clock, Engine, Event, Receiver, RecvTimeoutError, TryRecvError, parts};
 use parking_lot::Mutex;
 

@@ -13,6 +13,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crate::support::{by_hand, repeats, seq, to_the_end, until, until_kicked_since};
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Follower, Merge, Receiver, Seq, TryRecvError, parts};
 
 /// Joins a thread that may be parked for ever.

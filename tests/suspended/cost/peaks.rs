@@ -1,5 +1,6 @@
 //! A call of a group takes as many instructions after a peak of handles as without one.
 
+use mainspring::parts::WithInbox;
 use mainspring::{Broadcaster, Engine, Group, Outbox, Receiver};
 
 use crate::stepping::{install, instructions_of};

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Seq};
 
 use crate::stepping::{install, instructions_of};

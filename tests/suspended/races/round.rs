@@ -5,6 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use fastrand::Rng;
+use mainspring::parts::WithInbox;
 use mainspring::{Address, Drive, Engine, Group, Idle, Progress, Receiver};
 use parking_lot::Mutex;
 

@@ -48,11 +48,13 @@ impl Shard {
     }
 
     /// How many passes the shard has run that does this one's work now.
+    #[cfg(feature = "parts")]
     pub(crate) fn own_passes(&self) -> u64 {
         self.live().board.passes.get()
     }
 
     /// How many changes of the topology no pass has applied yet, in all shards.
+    #[cfg(feature = "parts")]
     pub(crate) fn pending_changes(&self) -> usize {
         self.shards().iter().map(|shard| shard.board.topology.pending()).sum()
     }

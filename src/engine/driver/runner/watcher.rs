@@ -8,7 +8,7 @@
 //!   another one next. While none of them sweeps, it wakes more and more at once. The timer thread never sweeps.
 //!
 //! So a thousand tasks whose executor is busy can delay the other waiters by 20 ms. Without threads, as in WebAssembly,
-//! the flags stay set. The other drives and followers have no watcher.
+//! the flags stay set. An engine with one shard has no watcher.
 
 use std::sync::Weak;
 use std::task::Wake;

@@ -201,7 +201,6 @@ impl State {
         let member = &mut self.members[id];
         member.bookmark = Some(Bookmark { index: self.records.end - u64::from(len), seq });
         member.cuts_up_to = seq;
-        member.detached_at = self.records.runs;
         writer.push_bookmark(member.key, seq);
     }
 

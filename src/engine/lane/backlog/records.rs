@@ -33,8 +33,6 @@ pub(super) struct Records {
     pub(super) end: u64,
     /// The number of the last one, or 0.
     pub(super) last_seq: u64,
-    /// How many runs there have been.
-    pub(super) runs: u64,
     /// The size of a slot, in bytes.
     pub(super) slot_len: u64,
     pub(super) peak: RecentPeak,
@@ -78,7 +76,6 @@ impl Records {
     pub(super) fn push(&mut self, lane: usize, run: Run, follows: bool) {
         let (index, last_seq) = (self.end, run.first_seq + u64::from(run.len - 1));
         (self.end, self.last_seq) = (index + u64::from(run.len), last_seq);
-        self.runs += 1;
         match self.queue.back_mut() {
             Some(last)
                 if follows

@@ -180,16 +180,6 @@ impl Cursor {
         })
     }
 
-    /// Returns for how many runs the member's bookmark stands, beyond its first one. Can be too high.
-    pub(crate) fn further_runs(&self) -> u64 {
-        self.with_member(|state, member| {
-            let Some(bookmark) = member.bookmark else { return 0 };
-            let messages = member.end.min(state.records.end) - bookmark.index;
-            let slots = (self.backlog.capacity * state.lanes.len()) as u64;
-            (state.records.runs - member.detached_at).min(messages - 1).min(slots)
-        })
-    }
-
     /// Whether the membership goes on, or the member has not come to its end.
     pub(crate) fn is_unfinished(&self) -> bool {
         self.with_member(|_, member| self.head().0 < member.end)

@@ -4,25 +4,6 @@ use super::{Inbox, KEY_MASK, KEY_SHIFT, LAP, LEN_MASK, MASKED, Queued, entry_at}
 use crate::sync::Ordering::Relaxed;
 
 impl Inbox {
-    /// Returns how many entries wait to be read, and how many the ring holds. A backlog raises the second, too.
-    pub(crate) fn occupancy(&self) -> (usize, usize) {
-        // Relaxed: a report.
-        let head = self.head.load(Relaxed);
-        // The written entries come first, so a binary search finds their end.
-        let (mut len, mut beyond) = (0, self.entries.len());
-        while len < beyond {
-            let middle = len + (beyond - len) / 2;
-            if self.word_at(head + middle as u64).is_some() {
-                len = middle + 1;
-            } else {
-                beyond = middle;
-            }
-        }
-        // Relaxed: a report.
-        len += self.overflow_len.load(Relaxed);
-        (len, self.entries.len().max(len))
-    }
-
     /// Calls `each` with the key of each entry that waits to be read. The receiver reads none meanwhile. Gives up, and
     /// returns false, if the ring or the overflow queue has more than `max`.
     pub(crate) fn peek_keys(&self, max: usize, each: &mut dyn FnMut(u32)) -> bool {

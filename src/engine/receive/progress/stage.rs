@@ -21,7 +21,7 @@ impl<T: Send + 'static> Receiver<T> {
     ///
     /// From then on, a message counts as handled after [`handled`](Self::handled) was called for it, and not when the
     /// next is asked for. So a journal can write a whole batch, sync it once, and only then let pass those
-    /// [behind](Self::behind) it. [Progress](mod@crate::progress#stages-in-front-of-a-service) has an example.
+    /// [behind](Self::behind) it. [Progress](mod@crate::manual::progress#stages-in-front-of-a-service) has an example.
     ///
     /// If a stage *ends early*, receivers behind it stay behind it: they receive everything up to the stage's last
     /// progress, then a notice with a [`StageEnded`](crate::StageEnded), and then they are closed. A stage ends early

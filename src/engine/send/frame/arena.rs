@@ -24,7 +24,7 @@ const OVERFLOW_LEN: usize = 256 << 10;
 
 /// Memory into which one thread writes bytes, to send them as [frames](Frame) without a copy or an allocation.
 ///
-/// [Hot threads](crate::hot_threads#frames) says how to choose the capacity.
+/// [Hot threads](crate::manual::hot_threads#frames) says how to choose the capacity.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {

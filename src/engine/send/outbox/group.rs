@@ -27,7 +27,7 @@ impl Outbox {
     ///
     /// # Blocking
     ///
-    /// Unites the [shards](crate::how_it_works#words) of the outbox and the group, for good.
+    /// Unites the [shards](crate::manual::how_it_works#words) of the outbox and the group, for good.
     /// Waits while another thread runs a pass of either.
     ///
     /// # Errors

@@ -5,6 +5,7 @@ use std::sync::{Arc, Barrier};
 use std::thread;
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::{
     AddressError, Drive, Engine, Reason, RecvError, SendTimeoutError, StampedError, TrySendError,
     parts,

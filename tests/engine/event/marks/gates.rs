@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Barrier};
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{AddressError, Engine, Event, Marker, Source, Ticket};
 
 use crate::support::{by_hand, engines, repeats, seq, to_the_end, until};

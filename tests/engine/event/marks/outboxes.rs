@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, TrySendError};
 
 use crate::support::{by_hand, by_hand_with, engines, seq, to_the_end};

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, Waker};
 use std::thread;
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::{
     Address, Broadcaster, Engine, GroupTarget, Outbox, Reason, Receiver, SendBatchError, SendError,
     SendTimeoutError, Seq, SharedSender, Target, Ticket, TrySendError,

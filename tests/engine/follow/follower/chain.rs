@@ -2,6 +2,7 @@
 
 use std::thread::{self, JoinHandle};
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Event, Follower, Forwarder, Receiver};
 
 use crate::support::{

@@ -2,6 +2,7 @@
 
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Follower};
 
 use crate::support::{Drops, seq, to_the_end};

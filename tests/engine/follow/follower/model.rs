@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainspring::parts::WithInbox;
 use mainspring::{
     Drive, Event, Follower, ForwardReason, Forwarder, Receiver, TryForwardError, TryRecvError,
 };

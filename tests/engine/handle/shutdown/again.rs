@@ -8,6 +8,7 @@ use std::task::{Context, Wake, Waker};
 use std::thread;
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Idle, RecvError, parts};
 
 use super::LONG;

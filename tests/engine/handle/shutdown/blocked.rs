@@ -5,6 +5,7 @@ use std::task::{Poll, Waker};
 use std::thread;
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Idle, Receiver};
 
 use super::LONG;

@@ -3,6 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::{
     Drive, Engine, Event, Merge, Receiver, RecvError, Seq, TryRecvError, WaitError, parts,
 };

@@ -7,6 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use fastrand::Rng;
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Event, Idle, Receiver};
 
 use crate::support::{repeats, to_the_end, until};

@@ -1,5 +1,6 @@
 //! A merge is the sort by number: any script of sends, passes, takes and ends.
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Event, Merge, Sender, Seq};
 use proptest::prelude::*;
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::{
     Address, Broadcaster, Drive, Engine, Event, Idle, Merge, Notice, Outbox, Receiver, RecvError,
     SharedReceiver, Skipped, parts,

@@ -4,6 +4,7 @@ use std::mem::forget;
 use std::sync::Arc;
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Broadcaster, Engine, Event, Group, Receiver};
 
 use super::{RecvError, TryRecvError, engine_and_group, parts, take};

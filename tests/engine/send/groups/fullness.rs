@@ -2,6 +2,7 @@
 
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, HeldUp, Receiver, ReceiverStats, Sender, TryRecvError, TrySendError};
 
 use super::{numbered, take};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Event, Group, Merge, Receiver, Skipped};
 
 use super::take;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Broadcaster, Engine, Event, Receiver, parts};
 
 use super::{numbered, take};

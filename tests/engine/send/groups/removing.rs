@@ -3,6 +3,7 @@
 use std::sync::mpsc::channel;
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Receiver, RecvError, TryRecvError, TrySendError};
 
 use super::{engine_and_group, numbered, parts, take};

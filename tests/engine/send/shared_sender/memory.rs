@@ -6,6 +6,7 @@ use std::task::{Context, Wake, Waker};
 use std::thread;
 use std::time::Duration;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Idle, parts};
 
 use crate::support::executors::poll_until_asleep;

@@ -8,6 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use fastrand::Rng;
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Idle, SendTimeoutError, Seq, SharedSender, TrySendError};
 
 use crate::support::executors::now_or_never;

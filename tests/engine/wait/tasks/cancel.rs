@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Event, Merge, Seq, parts};
 use smol::stream::StreamExt;
 

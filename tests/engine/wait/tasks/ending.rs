@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Follower, Idle, Merge, Progress, Reason, Seq, parts};
 use smol::stream::StreamExt;
 

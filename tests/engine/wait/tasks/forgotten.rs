@@ -3,6 +3,7 @@
 use std::task::Waker;
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Event, Merge, Seq, parts};
 use smol::stream::StreamExt;
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Event, Follower, Merge, Progress, Receiver, Seq, WaitError};
 use parking_lot::Mutex;
 use smol::stream::StreamExt;

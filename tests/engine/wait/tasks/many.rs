@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Seq};
 
 use crate::support::executors::{

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Receiver, Seq};
 use parking_lot::Mutex;
 use smol::stream::StreamExt;

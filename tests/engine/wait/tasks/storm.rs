@@ -8,6 +8,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread;
 
 use fastrand::Rng;
+use mainspring::parts::WithInbox;
 use mainspring::{
     Address, Broadcaster, Drive, Engine, Event, Idle, Merge, Outbox, Progress, Receiver, Sender,
     Seq, Target,

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::task::{Poll, Waker};
 use std::thread;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Event, Receiver, Sender, Seq, WaitError, parts};
 use parking_lot::Mutex;
 use smol::stream::StreamExt;

@@ -68,7 +68,7 @@ pub(super) fn write(world: &World, rng: fastrand::Rng, ends: &Ends, is_leader: b
             (8, _) => author.mark_or_notify(),
             (9, true) => author.change_members(),
             (10, _) => {
-                drop(ends.state.send_modify(|state| *state = world.known.load(SeqCst)).unwrap());
+                ends.state.send_modify(|state| *state = world.known.load(SeqCst)).unwrap();
             }
             _ => author.broadcast(),
         }

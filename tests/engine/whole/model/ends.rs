@@ -1,5 +1,6 @@
 //! The ends of the engine as the model handles them: without the type that they carry.
 
+use mainspring::parts::WithInbox;
 use mainspring::{
     Address, AddressError, Engine, Event, Outbox, Reason, Receiver, SendBatchError, SendError,
     Sender, Source, StampedError, Target, TryRecvError, TrySendError,

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use mainspring::parts::WithInbox;
 use mainspring::{AddressError, Clock, Drive, Engine, Outbox, Seq};
 
 use super::ends::{self, Place, ReceiverEnd, SenderEnd, Token};

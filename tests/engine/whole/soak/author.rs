@@ -5,6 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use fastrand::Rng;
+use mainspring::parts::WithInbox;
 use mainspring::{Outbox, Reason, Sender, Target, TrySendError};
 
 use super::{Letter, RECEIVERS, Seen, Stage, pause};

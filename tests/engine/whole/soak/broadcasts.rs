@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 
 use fastrand::Rng;
+use mainspring::parts::WithInbox;
 use mainspring::{Broadcaster, Engine, Group, Receiver, RecvTimeoutError, Seq, TrySendError};
 use parking_lot::Mutex;
 

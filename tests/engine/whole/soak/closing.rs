@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use fastrand::Rng;
+use mainspring::parts::WithInbox;
 use mainspring::{Engine, Reason, Receiver};
 
 use super::seed;

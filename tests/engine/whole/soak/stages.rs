@@ -18,6 +18,7 @@ use std::thread;
 use std::time::Duration;
 
 use fastrand::Rng;
+use mainspring::parts::WithInbox;
 use mainspring::{
     Engine, Event, Follower, Forwarder, Group, GroupTarget, Merge, Outbox, Receiver, TrySendError,
     parts,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use fastrand::Rng;
+use mainspring::parts::WithInbox;
 use mainspring::{
     Broadcaster, Drive, Engine, Group, GroupTarget, Outbox, Progress, Receiver, Sender, Target,
     parts,

@@ -7,6 +7,7 @@ mod model;
 #[path = "../../../engine/send/groups/parcel.rs"]
 mod parcel;
 
+use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine};
 
 fn by_hand_with(capacity: usize, inbox: usize) -> Engine {
