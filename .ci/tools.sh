@@ -43,7 +43,11 @@ sanitized() {
         CARGO_PROFILE_DEV_DEBUG=line-tables-only cargo +nightly "$@"
 }
 
-# Prints the whole name of a commit. A shallow clone lacks the releases.
+# The release that programs and nodes are upgraded from: 0.1.3.
+# shellcheck disable=SC2034 # the scripts read it
+release=b14ede77
+
+# Prints the whole name of a commit. A shallow clone lacks the release.
 commit_of() {
     git rev-parse --quiet --verify "$1^{commit}" && return
     echo "error: this clone has no commit $1: \`git fetch --unshallow\` brings the history" >&2
