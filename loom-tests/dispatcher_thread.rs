@@ -11,11 +11,11 @@ use crate::harness::models;
 use crate::shards::used_channel;
 
 models! {
-    a_parking_dispatcher_thread_misses_no_message, 2, 10;
-    a_parking_dispatcher_thread_misses_no_first_message, 2, 10;
-    a_dispatcher_thread_wakes_a_parked_receiver, 1, 10;
+    a_parking_dispatcher_thread_misses_no_message, 2, 10_000;
+    a_parking_dispatcher_thread_misses_no_first_message, 2, 2000;
+    a_dispatcher_thread_wakes_a_parked_receiver, 1, 8000;
     a_dispatcher_thread_wakes_for_its_end, 2, 10;
-    a_dispatcher_thread_ends_with_a_close, 2, 10;
+    a_dispatcher_thread_ends_with_a_close, 2, 500;
 }
 
 fn with_thread() -> Engine {

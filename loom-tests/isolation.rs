@@ -160,8 +160,8 @@ impl Others {
         assert!(answer.try_take().unwrap().0 > sent);
 
         let slot = engine.slot();
-        let published = slot.publisher().publish(4).unwrap().seq();
-        assert_eq!(slot.latest().get().map(|state| state.seq()), published);
+        let published = slot.publisher().publish(4).unwrap();
+        assert_eq!(slot.latest().get().map(|state| state.seq()), Some(published));
 
         let mark = engine.marker().mark().unwrap();
         assert!(engine.clock().read().seq >= mark);

@@ -18,14 +18,14 @@ use crate::tasks::block_on;
 models! {
     a_state_is_read_whole_with_its_number, 3, 1000;
     a_pending_state_hides_no_other, 4, 10_000;
-    a_reader_of_the_clock_sees_the_state, 3, 200;
+    a_reader_of_the_clock_sees_the_state, 3, 20;
     the_last_owner_of_a_state_drops_it, 4, 200;
     a_wait_for_a_change_ends_with_it, 3, 500;
     a_task_that_waits_for_a_change_ends_with_it, 3, 50;
     a_wait_for_a_change_ends_with_the_engine, 2, 50;
     a_wait_for_a_change_ends_with_the_publisher, 2, 300;
     the_end_comes_after_the_last_state, 3, 2;
-    a_state_beside_the_end_is_read_or_comes_back, 2, 2;
+    a_state_beside_the_end_is_read_or_comes_back, 2, 200;
     no_state_of_a_fenced_publisher_comes_after_the_fence, 5, 20;
     a_batch_is_seen_whole_or_comes_back, 5, 800;
     a_cut_sees_a_batch_whole, 3, 10_000;

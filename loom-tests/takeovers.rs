@@ -8,7 +8,6 @@ use mainspring::{Engine, Receiver, Sender, TryRecvError};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
-use crate::shards::used_channel;
 
 models! {
     a_takeover_beside_the_read_that_frees_its_slot, 2, 10;

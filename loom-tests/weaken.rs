@@ -85,11 +85,14 @@ const SURVIVORS: &[(&str, &str)] = &[
 const ORDERS_CLAIMS: &str =
     "orders two claims from the clock; loom's read-modify-writes always read the newest value";
 
+/// The barriers that follow the claim of a state's number.
+const AFTER_A_STATE: &str = "claim.fence=none,pins.look.light=none";
+
 /// Weakened forms that a barrier hides here, and not in the product. They have to fail without the barrier, in a model
 /// that holds without it.
 const HIDDEN: &[(&str, &str, &str)] = &[
     // A light barrier is a fence here.
-    ("latest.cut=Relaxed", "pins.look.light=none", "a_pending_state_hides_no_other"),
+    ("latest.cut=Relaxed", AFTER_A_STATE, "a_pending_state_hides_no_other"),
     ("skip.reader.fence=AcqRel", "tap.begin.light=none", SKIPS_SAFELY),
     ("skip.reader.fence=none", "tap.begin.light=none", SKIPS_SAFELY),
     ("lane.head.fence=AcqRel", "lane.head.light=none", SENDER_WAKES),
@@ -99,7 +102,7 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("lane.attention.fence=AcqRel", "lane.attention.light=none", SUBSCRIBER_WAKES),
     ("lane.attention.fence=none", "lane.attention.light=none", SUBSCRIBER_WAKES),
     ("doorbell.ring=Relaxed", "lane.attention.light=none", "a_poll_finds_a_lane_that_has_rung"),
-    ("slot.leave=Relaxed", "close.receiver.light=none", "the_end_comes_after_the_last_state"),
+    ("slot.leave=Relaxed", AFTER_A_STATE, "the_end_comes_after_the_last_state"),
     (
         "berth.enter=Acquire",
         "close.receiver.light=none",

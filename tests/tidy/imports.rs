@@ -24,6 +24,7 @@ const ROOMS: &[&str] = &[
     "slot",
     "handle",
     "follow",
+    "parts",
 ];
 
 /// A module's path below `crate`; the crate's root is empty.
