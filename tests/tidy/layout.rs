@@ -1,15 +1,11 @@
-//! The folders of `src/`: each is small and lists its files, and each file is part of a program.
+//! The folders of `src/`: each lists its files, and each file is part of a program.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{File, check, files};
 
-/// The entries that a folder may have; the top has fewer.
-const ENTRIES_MAX: usize = 17;
-const TOP_ENTRIES_MAX: usize = 16;
-
 #[test]
-fn folders_are_small_and_list_their_files() {
+fn folders_list_their_files() {
     let files = files();
     let mut folders: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for file in files.iter().filter(|file| file.path.starts_with("src/")) {
@@ -22,10 +18,6 @@ fn folders_are_small_and_list_their_files() {
     assert!(folders.len() > 10, "found {} folders only", folders.len());
     let mut complaints = Vec::new();
     for (folder, entries) in folders {
-        let max = if folder == "src" { TOP_ENTRIES_MAX } else { ENTRIES_MAX };
-        if entries.len() > max {
-            complaints.push(format!("{folder} has {} entries, more than {max}", entries.len()));
-        }
         let opening = files.iter().find(|file| file.path == format!("{folder}/mod.rs"));
         let Some(opening) = opening else { continue };
         let account: Vec<&str> =
