@@ -1,7 +1,7 @@
 //! Remembers the killed mutants from one run to the next, for `--remember`.
 //!
 //! A kill stays valid while the mutant, its file and the [source of its tests](crate::list::Test::source) stay the
-//! same. It is an empty file, whose name has a hash of those.
+//! same, apart from comments and blank lines. It is an empty file, whose name has a hash of those.
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -33,14 +33,19 @@ impl Kills {
 /// Another version of Rust may give another hash. Then the mutant is tried again.
 fn name_of_kill(mutant: &Mutant, root: &Path) -> Result<String, Failure> {
     let path = root.join(&mutant.file);
-    let file = fs::read(&path).map_err(Failure::at(&path))?;
+    let file = fs::read_to_string(&path).map_err(Failure::at(&path))?;
 
     let mut hasher = DefaultHasher::new();
-    (file, &mutant.from, &mutant.to).hash(&mut hasher);
+    (code_of(&file), &mutant.from, &mutant.to).hash(&mut hasher);
     for test in &mutant.killed_by {
-        (test.to_string(), test.source(root)).hash(&mut hasher);
+        (test.to_string(), code_of(&test.source(root).concat())).hash(&mut hasher);
     }
     Ok(format!("{}-{:016x}", mutant.name, hasher.finish()))
+}
+
+/// The lines that are neither blank nor only a comment.
+fn code_of(text: &str) -> Vec<&str> {
+    text.lines().filter(|line| !line.trim().is_empty() && !line.trim().starts_with("//")).collect()
 }
 
 #[cfg(test)]
@@ -63,13 +68,13 @@ mod tests {
         ("tests/histories/check.rs", ""),
     ];
 
-    /// Returns the files after whose change a mutant with this test has to be tried again.
-    fn files_that_reopen(test: &str) -> Vec<&'static str> {
+    /// Returns the files in which a new line makes a mutant with this test run again.
+    fn files_that_reopen(test: &str, line: &str) -> Vec<&'static str> {
         let root = tempfile::tempdir().unwrap();
         let root = root.path();
         for (path, text) in FILES {
             fs::create_dir_all(root.join(path).parent().unwrap()).unwrap();
-            fs::write(root.join(path), text).unwrap();
+            fs::write(root.join(path), format!("{text}\n")).unwrap();
         }
         let mutant = |to: &str| -> Mutant {
             let fields = "name = 'one-more'\nbreaks = ''\nfile = 'src/engine/lane.rs'\nfrom = '1'";
@@ -82,9 +87,9 @@ mod tests {
         assert!(!kills.has(&mutant("3"), root).unwrap());
 
         let reopens = |&(path, text): &(&str, &str)| {
-            fs::write(root.join(path), format!("{text}\n// changed")).unwrap();
+            fs::write(root.join(path), format!("{text}\n{line}\n")).unwrap();
             let is_killed = kills.has(&mutant("2"), root).unwrap();
-            fs::write(root.join(path), text).unwrap();
+            fs::write(root.join(path), format!("{text}\n")).unwrap();
             !is_killed
         };
         FILES.into_iter().filter(reopens).map(|(path, _)| path).collect()
@@ -99,13 +104,14 @@ mod tests {
             "tests/ports.rs",
             "tests/engine/support/mod.rs",
         ];
-        assert_eq!(files_that_reopen("lanes::keeps_order"), expected);
+        assert_eq!(files_that_reopen("lanes::keeps_order", "fn new() {}"), expected);
+        assert_eq!(files_that_reopen("lanes::keeps_order", "\n    /// A comment."), [""; 0]);
     }
 
     #[test]
     fn a_test_in_main_depends_on_its_whole_program() {
         let expected =
             ["src/engine/lane.rs", "tests/histories/main.rs", "tests/histories/check.rs"];
-        assert_eq!(files_that_reopen("histories::all"), expected);
+        assert_eq!(files_that_reopen("histories::all", "fn new() {}"), expected);
     }
 }
