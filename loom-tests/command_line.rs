@@ -22,12 +22,13 @@ pub(crate) fn main(models: &[Model]) -> ExitCode {
         }
         ["--help" | "-h"] => {
             println!(
-                "cargo loom -- [NAME…] | --short | --list | --weaken [SITE…] | --weaken-known"
+                "cargo loom -- [NAME…] | --short | --list | --weaken [SITE…] | --weaken-known | --guard NAME…"
             );
             ExitCode::SUCCESS
         }
         ["--short"] => run_all(models, &[], Some(SHORT)),
         ["--weaken-known"] => weaken::known(models),
+        ["--guard", names @ ..] => weaken::guard(models, names),
         ["--weaken", only @ ..] => weaken::main(models, only),
         names => run_all(models, names, None),
     }

@@ -8,7 +8,7 @@
 //! *The search.* Most weakened orderings fail early in a small model, and some in the last executions of a large one.
 //! So all models that reach a site begin with few executions, and then go on with more. `killers.txt` has the model
 //! that failed for each in the last whole run: this model is tried first, and `--weaken-known` tries no other, nor for
-//! long. Known survivors are tried with a few executions only.
+//! long. Known survivors are tried with a few executions only. A run for some sites updates only their lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -149,14 +149,16 @@ struct Mutant {
 }
 
 pub(crate) fn main(models: &[Model], only: &[&str]) -> ExitCode {
-    let mutants: Vec<Mutant> = mutants(models)
-        .into_iter()
-        .filter(|mutant| only.is_empty() || only.iter().any(|site| mutant.weakened.contains(site)))
-        .collect();
+    let is_asked = |form: &str| only.is_empty() || only.iter().any(|site| form.contains(site));
+    let mut mutants = mutants(models);
+    mutants.retain(|mutant| is_asked(&mutant.weakened));
     let unreached = if only.is_empty() { unreached(&mutants) } else { Vec::new() };
     let total = mutants.len() + unreached.len();
-    let journal = Journal::open(total).expect("the journal can be opened");
-    let (killers, survivors) = (killers(), SURVIVORS.iter().copied().collect::<BTreeMap<_, _>>());
+    // A search for some sites can be a step of `guard`, which has the journal then.
+    let journal = if only.is_empty() { Journal::open(total) } else { Ok(Journal::default()) };
+    let journal = journal.expect("the journal can be opened");
+    let (mut killers, survivors) =
+        (killers(), SURVIVORS.iter().copied().collect::<BTreeMap<_, _>>());
 
     // For each form that has passed: the model that kills it by itself, or an empty name.
     let passed = Mutex::new(BTreeMap::new());
@@ -195,13 +197,18 @@ pub(crate) fn main(models: &[Model], only: &[&str]) -> ExitCode {
         println!("{line}, UNEXPLAINED");
     }
     println!("{} passed, {} failed", total - unexplained.len(), unexplained.len());
-    if only.is_empty() {
-        let mut killed = passed.into_inner().unwrap();
-        killed.retain(|_, killer| !killer.is_empty());
-        let lines = killed.iter().map(|(weakened, killer)| format!("{weakened} {killer}\n"));
-        std::fs::write(KILLERS, lines.collect::<String>()).expect("the source can be written");
+
+    // After a failure, the old lines stay: without its line, `guard` would not try a form that has survived.
+    if !unexplained.is_empty() || total == 0 {
+        return ExitCode::FAILURE;
     }
-    if unexplained.is_empty() && total > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    killers.retain(|weakened, _| !is_asked(weakened));
+    let passed = passed.into_inner().unwrap().into_iter();
+    killers.extend(passed.map(|(weakened, killer)| (weakened, killer.to_owned())));
+    killers.retain(|_, killer| !killer.is_empty());
+    let lines = killers.iter().map(|(weakened, killer)| format!("{weakened} {killer}\n"));
+    std::fs::write(KILLERS, lines.collect::<String>()).expect("the source can be written");
+    ExitCode::SUCCESS
 }
 
 /// The limit of `--weaken-known`: nearly all models that fail do so earlier.
@@ -210,10 +217,7 @@ const KNOWN: usize = 10_000;
 /// Checks that each known model still fails for its weakened form, as far as that takes few executions.
 pub(crate) fn known(models: &[Model]) -> ExitCode {
     let (failed, undecided) = (AtomicUsize::new(0), AtomicUsize::new(0));
-    let mut killers: Vec<_> = killers().into_iter().collect();
-    killers.extend(HIDDEN.iter().map(|(weakened, barrier, killer)| {
-        (format!("{weakened},{barrier}"), (*killer).to_owned())
-    }));
+    let killers = known_kills();
     let total = killers.len();
     in_parallel(killers, |(weakened, killer)| {
         let model = models.iter().find(|model| model.name == killer);
@@ -232,6 +236,89 @@ pub(crate) fn known(models: &[Model]) -> ExitCode {
     let (failed, undecided) = (failed.into_inner(), undecided.into_inner());
     println!("{} passed, {failed} failed, {undecided} take longer", total - failed - undecided);
     if failed == 0 && total > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// The executions that `--guard` explores of a model that has to hold. It keeps the largest models to seconds.
+const GUARDED: usize = 20_000;
+
+/// Checks the named sites and models after a change: each weakened form is still killed, and its model holds.
+///
+/// A name with a dot is a site. Any other name is a model, and is skipped if that model has been deleted.
+pub(crate) fn guard(models: &[Model], names: &[&str]) -> ExitCode {
+    // The search records the models of new sites in `killers.txt`.
+    let new = unrecorded(names);
+    if !new.is_empty() && main(models, &new) != ExitCode::SUCCESS {
+        return ExitCode::FAILURE;
+    }
+    if let Some(site) = unrecorded(names).first() {
+        println!("{site:36} is reached by no model");
+        return ExitCode::FAILURE;
+    }
+
+    let mut kills = known_kills();
+    kills.retain(|(form, killer)| names.contains(&site_of(form)) || names.contains(&&**killer));
+    let is_guard = |name| names.contains(&name) || kills.iter().any(|(_, killer)| killer == name);
+    let guards = models.iter().map(|model| model.name).filter(|name| is_guard(name));
+    let mut trials = Vec::from_iter(guards.map(|name| (name, None)));
+    trials.extend(kills.iter().map(|(form, killer)| (killer.as_str(), Some(form.as_str()))));
+
+    let total = trials.len();
+    let journal = Journal::open(total).expect("the journal can be opened");
+    let failed = AtomicUsize::new(0);
+    in_parallel(trials, |(name, weakened)| {
+        let item = weakened.unwrap_or(name);
+        if journal.passed(item).is_some() {
+            return;
+        }
+        let began = Instant::now();
+        match try_guard(models, name, weakened) {
+            Ok(verdict) => {
+                println!("{item:44} {verdict} ({:.1} s)", began.elapsed().as_secs_f32());
+                journal.record(item, "").expect("the journal can be written");
+            }
+            Err(verdict) => {
+                println!("{item:44} {verdict}");
+                failed.fetch_add(1, Relaxed);
+            }
+        }
+    });
+    let failed = failed.into_inner();
+    println!("{} passed, {failed} failed", total - failed);
+    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Runs a model that has to fail with a weakened form, and to hold without one. Returns the verdict as text.
+fn try_guard(models: &[Model], name: &str, weakened: Option<&str>) -> Result<String, String> {
+    let limit = weakened.is_none().then_some(GUARDED);
+    let model = models.iter().find(|model| model.name == name);
+    match (model.map(|model| run_apart(model, weakened, limit)), weakened) {
+        (Some(held @ Outcome::Held { .. }), None) => Ok(held.to_string()),
+        (Some(outcome), None) => Err(outcome.to_string()),
+        (Some(Outcome::Failed { .. }), Some(_)) => Ok(format!("killed by {name}")),
+        _ => Err(format!("SURVIVES {name}; `cargo loom -- --weaken SITE` looks for another model")),
+    }
+}
+
+/// The sites among `names` that neither a model is known to guard, nor `SURVIVORS` explains.
+fn unrecorded<'a>(names: &[&'a str]) -> Vec<&'a str> {
+    let kills = known_kills();
+    let killed = kills.iter().map(|(form, _)| site_of(form));
+    let recorded =
+        BTreeSet::from_iter(killed.chain(SURVIVORS.iter().map(|(form, _)| site_of(form))));
+    names.iter().copied().filter(|name| name.contains('.') && !recorded.contains(name)).collect()
+}
+
+/// `lane.again` for `lane.again=Relaxed`.
+fn site_of(form: &str) -> &str {
+    form.split_once('=').map_or(form, |(site, _)| site)
+}
+
+/// Each weakened form that a model is known to kill, with that model. A hidden form comes with its barrier.
+fn known_kills() -> Vec<(String, String)> {
+    let hidden = HIDDEN
+        .iter()
+        .map(|(weakened, barrier, killer)| (format!("{weakened},{barrier}"), (*killer).to_owned()));
+    killers().into_iter().chain(hidden).collect()
 }
 
 fn killers() -> BTreeMap<String, String> {
