@@ -41,8 +41,9 @@ jobs:
           rustup toolchain install nightly --profile minimal --component miri,rust-src
           cargo install --locked cargo-deny --version '~0.19'
       - run: .ci/run
+      # With --all, the results in .ci/results.txt do not count: they are from another machine.
       - name: Run the long checks that take minutes
-        run: .ci/long --verbose features targets package c browser benches perf large-cluster optimised asan user-model
+        run: .ci/long --all --verbose features targets package c browser benches perf large-cluster optimised asan user-model
       - name: Suspend optimised calls, and race them
         run: MAINSPRING_SUSPENSIONS=40 cargo suspended && MAINSPRING_RACES=10 cargo races
 
@@ -56,17 +57,17 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # The releases are built from their commits.
+          # The release is built from its commit.
           fetch-depth: 0
       - name: Install the toolchain
         run: rustup toolchain install "$RUST" --profile minimal && rustup default "$RUST"
       - name: Install cargo-semver-checks
         if: matrix.part == 'api'
         run: cargo install --locked cargo-semver-checks --version '~0.51'
-      - name: Compare with the releases
-        run: .ci/long --verbose ${{ matrix.part }}
+      - name: Compare with the release
+        run: .ci/long --all --verbose ${{ matrix.part }}
         env:
-          # Each release has a build folder of its own, and the runner's disk is small.
+          # The release has a build folder of its own, and the runner's disk is small.
           CARGO_PROFILE_DEV_DEBUG: "0"
 
   engine:
