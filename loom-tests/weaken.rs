@@ -239,7 +239,7 @@ pub(crate) fn known(models: &[Model]) -> ExitCode {
 }
 
 /// The executions that `--guard` explores of a model that has to hold. It keeps the largest models to seconds.
-const GUARDED: usize = 20_000;
+const GUARDED: usize = 50_000;
 
 /// Checks the named sites and models after a change: each weakened form is still killed, and its model holds.
 ///
