@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::FutureExt;
-use mainspring::journal::{Error, Journal, Raw, Reader, ReaderStats, Record, Stats};
+use mainspring::journal::{Error, Journal, Raw, Reader, ReaderStats, Record};
 use mainspring::{Engine, Seq};
 
 use crate::disk::Simulated;
@@ -138,17 +138,6 @@ fn an_estimate_does_not_go_by_the_first_records_alone() {
     let running = Running::on(&disk);
     let _reader = running.journal.read_after(Seq::ZERO).unwrap();
     assert!((3000..=4000).contains(&lag(&running.journal).0), "{:?}", lag(&running.journal));
-}
-
-#[test]
-fn stored_statistics_of_the_last_release_deserialize() {
-    let zero = r#"{"secs":0,"nanos":0}"#;
-    let stored = format!(
-        r#"{{"last":7,"records":7,"gaps":0,"bytes":9,"syncs":1,"sync_time":{zero},"sync_time_max":{zero},
-        "has_failed":false,"clock_lead":{zero},"role":"Writer","messages_behind":0,"silence":{zero},"retries":0}}"#
-    );
-    let stats: Stats = serde_json::from_str(&stored).unwrap();
-    assert_eq!((stats.records, stats.readers.len()), (7, 0));
 }
 
 #[cfg(feature = "openmetrics")]

@@ -36,6 +36,8 @@ mod services;
 mod skipped;
 #[cfg(unix)]
 mod state_folder;
+#[cfg(feature = "journal")]
+mod stored;
 mod stranger;
 mod support;
 mod ways;
