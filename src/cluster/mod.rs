@@ -302,8 +302,7 @@ impl<T: Identity> Membership<T> {
 
     /// Replaces the identity of this member by an equal one, and tells the other members.
     ///
-    /// That changes a part which does not count when identities are compared, such as an address beside a name. Members
-    /// of the first release keep what they have.
+    /// That changes a part which does not count when identities are compared, such as an address beside a name.
     ///
     /// # Panics
     ///

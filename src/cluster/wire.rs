@@ -98,6 +98,7 @@ pub enum State {
     Left,
 }
 
+/// The position of a state is its kind on the wire.
 const STATES: [State; 4] = [State::Alive, State::Suspect, State::Down, State::Left];
 
 const METADATA: u8 = 4;
@@ -214,7 +215,8 @@ impl<T: Identity> Item<'_, T> {
         out.push(0);
         match self {
             Self::Claim(claim) => {
-                out.push(claim.state as u8);
+                let kind = STATES.iter().position(|state| *state == claim.state);
+                out.push(kind.expect("each state has a kind") as u8);
                 claim.encode(out);
                 varint::put(out, claim.metadata.into());
                 claim.accusers.iter().flatten().for_each(|accuser| accuser.encode(out));

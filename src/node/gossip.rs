@@ -9,7 +9,7 @@
 //! A run of a node keeps its id, but its membership [raises its life](crate::cluster) if the cluster knows a later run
 //! of that name. Raised lives do not leave this module: all other parts of a node know a member by the id of its
 //! handshake. Each message of the membership states its sender's life, and arrives over the connection of one run. That
-//! shows which run has a raised life, whatever its release.
+//! shows which run has a raised life.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;

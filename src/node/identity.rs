@@ -1,6 +1,6 @@
 //! Which node: its name, and its life.
 //!
-//! A name has a *short form*, which tables and the wire use: nodes of the first release accept no more than 40 bytes.
+//! A name has a *short form*, which tables and the wire use: an id on the wire has at most 40 bytes of a name.
 //! Two nodes tell each other their full names in the handshake.
 
 use std::cmp::Ordering;
@@ -63,7 +63,7 @@ impl NodeId {
         self.long_name.as_ref().unwrap_or(&self.name)
     }
 
-    /// Returns the name in at most 40 bytes, as nodes of the first release show it.
+    /// Returns the name in at most 40 bytes, as ids and the membership carry it.
     ///
     /// A longer name is cut, and ends with `~` and a hash of the whole name.
     pub fn short_name(&self) -> &str {

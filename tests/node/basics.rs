@@ -8,7 +8,7 @@ use mainspring::node::{Node, Topic};
 #[test]
 fn two_nodes_of_one_user_find_each_other() {
     let home = tempfile::tempdir().unwrap();
-    let start = || Node::builder().home(home.path()).start(&Engine::new()).unwrap();
+    let start = || Node::builder().state_dir(home.path()).start(&Engine::new()).unwrap();
     let (here, there) = (start(), start());
     let mut prices = there.topic::<u32>("prices").unwrap().subscribe().unwrap();
     let topic: Topic<u32> = here.topic("prices").unwrap();

@@ -329,7 +329,7 @@ fn an_authority_counts_however_its_file_was_appended() {
 
 // ── resumption ─────────────────────────────────────────────────────────────────────────────────────────────
 
-/// The certificate, the key and the authorities of a peer that resumes sessions, as the first release does.
+/// The certificate, the key and the authorities of a peer that tries to resume its TLS sessions.
 fn parts(
     files: &Files,
 ) -> (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>, Arc<rustls::RootCertStore>) {

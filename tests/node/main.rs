@@ -41,3 +41,4 @@ mod stored;
 mod stranger;
 mod support;
 mod ways;
+mod wire;

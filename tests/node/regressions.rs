@@ -1,4 +1,4 @@
-//! What earlier versions got wrong. Some of these tests pause: they check that nothing happens meanwhile.
+//! Faults that must not return. Some of these tests pause: they check that nothing happens meanwhile.
 
 use std::time::{Duration, Instant};
 

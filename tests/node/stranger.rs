@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use mainspring::Engine;
-use mainspring::node::{Builder, Ended, Event, MonitorError, Node, Refusal, Slow};
+use mainspring::node::{Builder, Event, Node};
 use mainspring::supervise::{Device, Line, Reason};
-use quinn::crypto::rustls::QuicClientConfig;
+use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{
     Connection, ConnectionError, Endpoint, RecvStream, SendStream, TransportConfig, VarInt,
 };
@@ -18,10 +18,15 @@ use tokio::runtime::Runtime;
 
 use super::support::{LONG, done, wait_for};
 
-const SOON: Duration = Duration::from_secs(20);
+pub(crate) const SOON: Duration = Duration::from_secs(20);
+
+/// What a node states behind its first frame: the five abilities, and no long name.
+pub(crate) const INTRODUCTION: [u8; 2] = [0b1_1111, 0];
+/// An offer that names the codec `postcard`, and no shape. Messages then travel as plain postcard.
+pub(crate) const OFFER: &[(u8, &str)] = &[(2, "postcard")];
 
 /// A certificate that the nodes and the stranger share.
-struct Credentials {
+pub(crate) struct Credentials {
     folder: tempfile::TempDir,
     certificate: CertificateDer<'static>,
     key: Vec<u8>,
@@ -29,7 +34,7 @@ struct Credentials {
 }
 
 impl Credentials {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let (root_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
         let mut root = CertificateParams::default();
         root.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -47,25 +52,73 @@ impl Credentials {
         Self { folder, certificate, key: key.serialize_der(), authority }
     }
 
-    fn builder(&self, name: &str) -> Builder {
+    pub(crate) fn builder(&self, name: &str) -> Builder {
         let file = |name| self.folder.path().join(name);
         Node::builder().name(name).certificates(file("own"), file("key"), file("authority"))
     }
+
+    fn key(&self) -> PrivateKeyDer<'static> {
+        PrivatePkcs8KeyDer::from(self.key.clone()).into()
+    }
+
+    /// Returns an endpoint that a node can dial. It needs a runtime.
+    pub(crate) fn listen(&self) -> Endpoint {
+        let mut tls = rustls::ServerConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[&rustls::version::TLS13])
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(vec![self.certificate.clone()], self.key())
+            .unwrap();
+        tls.alpn_protocols = vec![b"mainspring/1".to_vec()];
+        let tls = Arc::new(QuicServerConfig::try_from(tls).unwrap());
+        let config = quinn::ServerConfig::with_crypto(tls);
+        Endpoint::server(config, (Ipv4Addr::LOCALHOST, 0).into()).unwrap()
+    }
 }
 
-struct Stranger {
-    runtime: Runtime,
-    connection: Connection,
+#[expect(deprecated, reason = "nodes use the same")]
+fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+pub(crate) fn runtime() -> Runtime {
+    tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap()
+}
+
+pub(crate) struct Stranger {
+    pub(crate) runtime: Runtime,
+    pub(crate) connection: Connection,
+    /// The node's first frame.
+    pub(crate) welcome: Vec<u8>,
     _greeting: (SendStream, RecvStream),
     _endpoint: Endpoint,
 }
 
-fn frame(value: &impl Serialize) -> Vec<u8> {
-    let value = postcard::to_stdvec(value).unwrap();
+/// What a stranger says of itself.
+pub(crate) struct Hello<'a> {
+    pub(crate) cluster: &'a str,
+    pub(crate) name: &'a str,
+    pub(crate) introduction: &'a [u8],
+}
+
+pub(crate) const HELLO: Hello<'_> =
+    Hello { cluster: "default", name: "stranger", introduction: &INTRODUCTION };
+
+pub(crate) fn frame(value: &impl Serialize) -> Vec<u8> {
+    extended_frame(value, &[])
+}
+
+pub(crate) fn extended_frame(value: &impl Serialize, extension: &[u8]) -> Vec<u8> {
+    let value = [&postcard::to_stdvec(value).unwrap(), extension].concat();
     [&(value.len() as u16).to_le_bytes(), &value[..]].concat()
 }
 
-async fn read_frame(stream: &mut RecvStream) -> Vec<u8> {
+/// The answer of a publisher whose link has joined at 0, lacks nothing, and is no service.
+pub(crate) fn accepted() -> Vec<u8> {
+    frame(&(0_u8, 0_u64, 0_u64, OFFER, None::<()>))
+}
+
+pub(crate) async fn read_frame(stream: &mut RecvStream) -> Vec<u8> {
     let mut len = [0; 2];
     stream.read_exact(&mut len).await.unwrap();
     let mut frame = vec![0; u16::from_le_bytes(len).into()];
@@ -75,22 +128,24 @@ async fn read_frame(stream: &mut RecvStream) -> Vec<u8> {
 
 impl Stranger {
     /// `window` is how much each stream may bring before it is read.
-    fn connect(credentials: &Credentials, node: SocketAddr, window: u32) -> Self {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .unwrap();
+    pub(crate) fn connect(credentials: &Credentials, node: SocketAddr, window: u32) -> Self {
+        Self::greet(credentials, node, window, &HELLO)
+    }
+
+    pub(crate) fn greet(
+        credentials: &Credentials,
+        node: SocketAddr,
+        window: u32,
+        hello: &Hello<'_>,
+    ) -> Self {
+        let runtime = runtime();
         let mut roots = rustls::RootCertStore::empty();
         roots.add(credentials.authority.clone()).unwrap();
-        #[expect(deprecated, reason = "nodes use the same")]
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(credentials.key.clone()));
-        let mut tls = rustls::ClientConfig::builder_with_provider(provider)
+        let mut tls = rustls::ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
             .with_root_certificates(roots)
-            .with_client_auth_cert(vec![credentials.certificate.clone()], key)
+            .with_client_auth_cert(vec![credentials.certificate.clone()], credentials.key())
             .unwrap();
         tls.alpn_protocols = vec![b"mainspring/1".to_vec()];
         let mut config =
@@ -99,20 +154,20 @@ impl Stranger {
         transport.keep_alive_interval(Some(Duration::from_secs(1)));
         transport.stream_receive_window(VarInt::from_u32(window));
         config.transport_config(Arc::new(transport));
-        let (connection, greeting, endpoint) = runtime.block_on(async {
+        let (connection, welcome, greeting, endpoint) = runtime.block_on(async {
             let endpoint = Endpoint::client((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
             let connecting = endpoint.connect_with(config, node, "node.mainspring").unwrap();
             let connection = connecting.await.unwrap();
             let (mut send, mut recv) = connection.open_bi().await.unwrap();
             let life = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_micros() as u64;
             let address = endpoint.local_addr().unwrap();
-            let hello = frame(&("default", ("stranger", life), address, 0_u64));
-            send.write_all(&hello).await.unwrap();
-            read_frame(&mut recv).await;
+            let fields = (hello.cluster, (hello.name, life), address, 0_u64);
+            send.write_all(&extended_frame(&fields, hello.introduction)).await.unwrap();
+            let welcome = read_frame(&mut recv).await;
             send.write_all(&frame(&None::<u64>)).await.unwrap();
-            (connection, (send, recv), endpoint)
+            (connection, welcome, (send, recv), endpoint)
         });
-        Self { runtime, connection, _greeting: greeting, _endpoint: endpoint }
+        Self { runtime, connection, welcome, _greeting: greeting, _endpoint: endpoint }
     }
 
     /// Sends bytes, and checks that the node closes the connection with the code for malformed input.
@@ -125,18 +180,29 @@ impl Stranger {
         assert_eq!(close.error_code, VarInt::from_u32(4));
     }
 
-    fn subscribe(&self, topic: &str, number: u64) -> (SendStream, RecvStream) {
+    pub(crate) fn subscribe(&self, topic: &str, number: u64) -> (SendStream, RecvStream) {
+        self.subscribe_as(topic, number, None, OFFER)
+    }
+
+    pub(crate) fn subscribe_as(
+        &self,
+        topic: &str,
+        number: u64,
+        schema: Option<&str>,
+        offer: &[(u8, &str)],
+    ) -> (SendStream, RecvStream) {
+        let (message_max, no_wishes) = (1_u64 << 20, [None::<()>; 4]);
+        let request = frame(&(topic, schema, number, number, 0_u64, message_max, offer, no_wishes));
         self.runtime.block_on(async {
             let (mut send, recv) = self.connection.open_bi().await.unwrap();
             send.write_all(&[1]).await.unwrap();
-            let request = frame(&(topic, None::<String>, number, number, 0_u64));
             send.write_all(&request).await.unwrap();
             (send, recv)
         })
     }
 
     /// Lets a node attach a monitor. Returns its line, its number, and the stream.
-    fn accept_monitor(&self, node: &Node) -> (Line, u64, (SendStream, RecvStream)) {
+    pub(crate) fn accept_monitor(&self, node: &Node) -> (Line, u64, (SendStream, RecvStream)) {
         let attaching = node.monitor("stranger", "worker", LONG);
         let (monitor, streams) = self.runtime.block_on(async {
             let (mut send, mut recv) = self.connection.accept_bi().await.unwrap();
@@ -277,11 +343,11 @@ fn what_a_later_version_asks_for_is_refused_alone() {
         assert_eq!(refusal, [0, 18, 1, 99]);
         topic.broadcaster().send(7).unwrap();
         recv.read_exact(&mut message).await.unwrap();
-        assert_eq!(message[1..], [1, 7]); // plain postcard: the stranger has stated no abilities
+        assert_eq!(message[1..], [1, 7]);
 
-        // A request without a length cannot be passed over, so its link ends.
+        // A request without a length cannot be passed over, so its link ends: as down, after one message.
         send.write_all(&[9]).await.unwrap();
-        assert!(is_reset(&mut recv, 4).await);
+        assert!(is_reset(&mut recv, 2 << 8 | 4).await);
     };
     stranger.runtime.block_on(async { tokio::time::timeout(SOON, asking).await }).unwrap();
     assert_eq!((stranger.connection.close_reason(), topic.stats().undelivered), (None, 1));
@@ -294,7 +360,7 @@ fn a_record_of_a_later_version_is_passed_over() {
     let mut receiver = here.topic::<u32>("messages").unwrap().subscribe().unwrap();
     let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
     let (mut send, _recv) = stranger.runtime.block_on(stranger.connection.accept_bi()).unwrap();
-    let bytes = [frame(&(0_u8, 0_u64)), vec![0, 99, 2, 5, 5], vec![1, 1, 7]].concat();
+    let bytes = [accepted(), vec![0, 99, 2, 5, 5], vec![1, 1, 7]].concat();
     stranger.runtime.block_on(send.write_all(&bytes)).unwrap();
     assert_eq!(receiver.recv_timeout(SOON).unwrap().1, 7);
 }
@@ -332,22 +398,8 @@ fn a_message_of_an_impossible_length_closes_the_connection_with_a_code() {
     let _receiver = here.topic::<u32>("messages").unwrap().subscribe().unwrap();
     let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
     let (mut send, _recv) = stranger.runtime.block_on(stranger.connection.accept_bi()).unwrap();
-    let accepted = frame(&(0_u8, 0_u64));
     let record = postcard::to_stdvec(&(1_u64, 1_u64 << 62)).unwrap();
-    stranger.assert_rejected(&mut send, &[accepted, record].concat());
-}
-
-#[test]
-fn a_node_of_an_earlier_release_refuses_a_monitor() {
-    let credentials = Credentials::new();
-    let here = credentials.builder("here").start(&Engine::new()).unwrap();
-    let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
-    let attaching = here.monitor("stranger", "worker", LONG);
-    let (mut send, mut recv) = stranger.runtime.block_on(stranger.connection.accept_bi()).unwrap();
-    recv.stop(255_u32.into()).unwrap();
-    send.reset(255_u32.into()).unwrap();
-    assert_eq!(done(attaching), Err(MonitorError::EarlierRelease));
-    assert_eq!(stranger.connection.close_reason(), None);
+    stranger.assert_rejected(&mut send, &[accepted(), record].concat());
 }
 
 #[test]
@@ -422,42 +474,6 @@ fn the_latest_stream_of_monitors_keeps_only_those_that_it_lists() {
     stranger.assert_rejected(&mut send, &[vec![6], frame(&(5_u64, 10_001_u64))].concat());
 }
 
-// The stranger states no abilities, as a node of the first release.
-
-#[test]
-fn a_pool_an_id_or_a_starting_number_refuses_an_earlier_release() {
-    let credentials = Credentials::new();
-    let here = credentials.builder("here").start(&Engine::new()).unwrap();
-    let _stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
-    let (topic, mut events) = (here.topic::<u32>("messages").unwrap(), here.events());
-
-    let options = || topic.subscribe_options();
-    for options in [options().pool("a"), options().id("a"), options().after(here.id(), 1.into())] {
-        let _subscriber = options.open().unwrap();
-        let refusal = Refusal::EarlierRelease { topic: "messages".to_owned() };
-        wait_for(
-            &mut events,
-            |it| matches!(it, Event::Refused { reason, .. } if *reason == refusal),
-        );
-    }
-}
-
-#[test]
-fn a_slow_subscriber_of_an_earlier_release_has_to_begin_anew() {
-    let credentials = Credentials::new();
-    let here = credentials.builder("here").start(&Engine::new()).unwrap();
-    let topic = here.topic_options().slow(Slow::Skip).open::<String>("messages").unwrap();
-    let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
-    let _streams = stranger.subscribe("messages", 1);
-    assert!(topic.wait_for_subscribers(1).wait_timeout(SOON).is_some());
-
-    let mut feed = topic.broadcaster();
-    (0..5000).for_each(|_| feed.send_timeout("x".repeat(1000), SOON).unwrap());
-    wait_for(&mut here.events(), |it| {
-        matches!(it, Event::Unsubscribed { reason: Ended::Down, .. })
-    });
-}
-
 #[test]
 fn the_version_of_a_peer_is_safe_to_print_whatever_it_states() {
     let credentials = Credentials::new();
@@ -465,14 +481,12 @@ fn the_version_of_a_peer_is_safe_to_print_whatever_it_states() {
     let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
     wait_for(&mut here.events(), |it| matches!(it, Event::Connected { .. }));
 
-    // The statistics end with two empty lists, of peers and topics. Each release has appended to them.
+    // The status ends with two empty lists, of peers and topics. Three lists and the version follow it.
     let status = postcard::to_stdvec(&(("stranger", 1_u64), here.address(), [0_u8; 2])).unwrap();
     let stated = |version: &str| postcard::to_stdvec(&([0_u8; 3], version)).unwrap();
     let longest = "1".repeat(64);
     for (appended, expected) in [
-        (vec![], "0.1.0"),
-        (vec![0; 2], "0.1.0"),
-        (vec![0; 3], "0.1.0"),
+        (vec![0; 3], "unknown"),
         (stated("1.20.3-rc.1+a"), "1.20.3-rc.1+a"),
         ([stated("0.2.0"), vec![7]].concat(), "0.2.0"),
         (stated(&longest), &longest),

@@ -12,7 +12,7 @@ use super::support::*;
 const LONG: Duration = Duration::from_secs(60);
 
 fn start(folder: &TempDir, name: &str) -> Node {
-    Node::builder().home(folder.path()).name(name).start(&Engine::new()).unwrap()
+    Node::builder().state_dir(folder.path()).name(name).start(&Engine::new()).unwrap()
 }
 
 /// The first node is the home.

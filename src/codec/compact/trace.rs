@@ -38,7 +38,7 @@ fn shape_of(run: Run) -> Shape {
     // What was found before a panic holds.
     ignore_panic(|| tracer.explore(run));
 
-    // What the probes find on their way is left out: a type without aliases has the fingerprint of earlier releases.
+    // What the probes find on their way is left out: the fingerprint is on the wire, so they must not change it.
     let mut shape = tracer.shape.clone();
     for (index, container) in shape.containers.iter_mut().enumerate() {
         if let Some(first) = tracer.find_alias(index, container.names, run) {

@@ -43,8 +43,7 @@ pub(crate) struct Args {
 }
 
 const AFTER_HELP: &str = r#"Columns:
-  version   the version of mainspring that a node runs; all releases before 0.1.1 are 0.1.0, and a
-            malformed version is `unknown`
+  version   the version of mainspring that a node runs; a malformed version is `unknown`
   sent      messages that have left for the subscriber
   a second  the same, in the last second
   behind    messages that the subscriber has not handled, sent or not. A subscriber that stays

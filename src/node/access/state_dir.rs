@@ -43,7 +43,7 @@ fn folder_on(system: &str, variable: impl Fn(&str) -> Option<OsString>) -> Optio
     let usual = || Some(from("HOME")?.join(".local/state/mainspring"));
     match system {
         "windows" => from("LOCALAPPDATA").map(|it| it.join("mainspring")).or_else(usual),
-        // The first release has its folder in the usual place there, too.
+        // An existing directory in the usual place has the secret, and running nodes may meet there.
         "macos" if !usual()?.exists() => {
             Some(from("HOME")?.join("Library/Application Support/mainspring"))
         }

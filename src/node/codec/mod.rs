@@ -16,7 +16,7 @@ mod decoding;
 mod described;
 mod format;
 
-pub(super) use agreement::{Agreed, AnyEncoding, Encoding, Mismatch, Offer};
+pub(super) use agreement::{Agreed, AnyEncoding, Encoding, Offer};
 pub(super) use format::{EncodeError, Format, size_of_message};
 
 pub use crate::codec::depth::DEPTH_MAX;

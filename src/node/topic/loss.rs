@@ -103,7 +103,8 @@ impl fmt::Display for Undeliverable {
 /// An [`Undeliverable`] on the wire. New variants come last.
 #[derive(Serialize, Deserialize)]
 enum Cause<'a> {
-    Ended(Ended),
+    /// The [code](Ended::code) of the reason, minus 1.
+    Ended(u8),
     TooLarge(usize),
     NotEncodable(&'a str),
     NotDecodable(&'a str),
@@ -136,7 +137,7 @@ impl Undeliverable {
             &text[..text.floor_char_boundary(TEXT_MAX)]
         }
         let cause = match self {
-            Self::Ended(reason) => Cause::Ended(*reason),
+            Self::Ended(reason) => Cause::Ended(reason.code() - 1),
             Self::TooLarge { len } => Cause::TooLarge(*len),
             Self::NotEncodable(error) => Cause::NotEncodable(shorten(error)),
             Self::NotDecodable(error) => Cause::NotDecodable(shorten(error)),
@@ -156,7 +157,7 @@ impl Undeliverable {
 
     pub(super) fn from_wire(bytes: &[u8]) -> Self {
         match postcard::from_bytes(bytes) {
-            Ok(Cause::Ended(reason)) => Self::Ended(reason),
+            Ok(Cause::Ended(index)) => Self::Ended(Ended::from_code(index.saturating_add(1))),
             Ok(Cause::TooLarge(len)) => Self::TooLarge { len },
             Ok(Cause::NotEncodable(error)) => Self::NotEncodable(error.to_owned()),
             Ok(Cause::NotDecodable(error)) => Self::NotDecodable(error.to_owned()),

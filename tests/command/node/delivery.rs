@@ -24,7 +24,7 @@ impl User {
 
     /// A node of this process that the commands find, and its topic `t`.
     pub(super) fn node(&self) -> (Node, Topic<Bytes>) {
-        let builder = Node::builder().name("test").home(self.path(".local/state/mainspring"));
+        let builder = Node::builder().name("test").state_dir(self.path(".local/state/mainspring"));
         let node = builder.start(&Engine::new()).unwrap();
         let topic = node.topic("t").unwrap();
         (node, topic)

@@ -247,7 +247,11 @@ fn the_secret_file_cannot_be_the_undelivered_file() {
 fn a_subscriber_without_standard_output_does_not_start() {
     let user = User::new();
     let mut shell = std::process::Command::new("sh");
-    shell.args(["-c", "exec \"$0\" subscribe t --home . >&-", env!("CARGO_BIN_EXE_mainspring")]);
+    shell.args([
+        "-c",
+        "exec \"$0\" subscribe t --state-dir . >&-",
+        env!("CARGO_BIN_EXE_mainspring"),
+    ]);
     let output = shell.current_dir(user.path("")).output().unwrap();
     assert_ended(&output, 1, "error: standard output is closed\n");
 }

@@ -100,11 +100,15 @@ fn the_limit_of_a_state_takes_a_unit() {
 }
 
 #[test]
-fn state_dir_and_home_name_the_same_folder() {
+fn commands_with_one_state_dir_meet_there() {
     let user = User::new();
     let subscriber = ["subscribe", "lines", "--state-dir", "folder"];
     let _subscriber = Running(user.start(&subscriber, "out"));
-    assert_ended(&user.publish(&["lines", "--home", "folder", "--timeout", "1m"], "hello"), 0, "");
+    assert_ended(
+        &user.publish(&["lines", "--state-dir", "folder", "--timeout", "1m"], "hello"),
+        0,
+        "",
+    );
     assert_eq!(user.lines("out"), ["hello"]);
     assert!(user.path("folder").is_dir() && !user.path(".local").exists());
 }

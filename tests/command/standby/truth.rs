@@ -131,7 +131,6 @@ fn a_folder_with_records_is_told_that_the_stream_was_created_empty() {
         "with an empty journal\nwarning: ",
     );
 
-    // Released programs take this error for "another process has created it".
     assert_says(&site.run("create URL orders --replicas 1", "", 1), "it exists already");
     for words in ["append orders --stream URL", "mirror URL orders --once"] {
         let said = site.run(words, "", 1);

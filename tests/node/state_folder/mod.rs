@@ -27,7 +27,7 @@ fn version_1() -> TempDir {
 }
 
 fn start(folder: &TempDir) -> Node {
-    Node::builder().name("orders/1").home(folder.path()).start(&Engine::new()).unwrap()
+    Node::builder().name("orders/1").state_dir(folder.path()).start(&Engine::new()).unwrap()
 }
 
 fn at_port_of(node: &Node, text: &str) -> String {

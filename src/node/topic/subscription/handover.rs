@@ -30,8 +30,8 @@ pub(in crate::node::topic) struct Handover {
     /// How many messages have their numbers, and the number of the last.
     placed: u64,
     pub(in crate::node::topic) last: Seq,
-    /// The subscriber is a worker, and its publisher knows recalls.
-    reports_recalls: bool,
+    /// Only the jobs of a worker can be recalled.
+    is_worker: bool,
     /// For the gaps that matter to unread messages: the position after one, and how many there have been by then.
     gaps: VecDeque<(u64, u64)>,
     /// The position after the last message that was recalled.
@@ -57,7 +57,7 @@ impl Handover {
     pub(in crate::node::topic) fn new(
         sink: Box<dyn Sink>,
         outcomes: Outcomes,
-        reports_recalls: bool,
+        is_worker: bool,
     ) -> Self {
         Self {
             sink,
@@ -65,7 +65,7 @@ impl Handover {
             run: None,
             placed: 0,
             last: Seq::ZERO,
-            reports_recalls,
+            is_worker,
             gaps: VecDeque::new(),
             recalled_below: 0,
             open_recall: None,
@@ -157,7 +157,7 @@ impl Handover {
 
     /// Withdraws the jobs that the worker has not begun. The publisher is told which, of those that were placed.
     pub(in crate::node::topic) fn recall(&mut self) {
-        if !self.reports_recalls {
+        if !self.is_worker {
             return;
         }
         for position in self.sink.recall().take_while(|position| *position < self.placed) {
@@ -168,7 +168,7 @@ impl Handover {
 
     /// A receiver that is dropped drops the replies of its unread requests. That must not count as a response.
     pub(in crate::node::topic) fn recall_if_dropped(&mut self) {
-        if self.reports_recalls && self.sink.has_lost_receiver() {
+        if self.is_worker && self.sink.has_lost_receiver() {
             self.recall();
         }
     }
