@@ -4,8 +4,6 @@ use std::convert::Infallible;
 use std::error::Error;
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use super::state::{FORMAT_MAX, ObjectState, StaleReason};
 
 /// The most bytes of a descriptor as canonical JSON, with its tags.
@@ -56,7 +54,7 @@ impl From<Infallible> for DescriptorError {
 }
 
 /// Why an exchange further up in a tree does not take a contract. The contract has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Denial {
     /// The client, or an exchange above it, lacks the right for a tag of the contract.

@@ -80,14 +80,6 @@ fn a_last_state_has_arrived_only_if_an_observer_has_it() {
 }
 
 #[test]
-fn a_home_of_the_first_release_confirms_a_state_by_accepting_it() {
-    for places in PLACES {
-        let sites = Sites::of(vec![Exchange::builder(); 3], true);
-        assert!(is_delivered(sites, places, &state(2), Observer::Stays), "{places:?}");
-    }
-}
-
-#[test]
 fn a_state_that_meets_the_goodbye_of_its_home_has_not_arrived() {
     let mut sites = Sites::new(2);
     let _observer = observe(&sites.nodes[0]);

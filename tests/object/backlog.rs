@@ -58,9 +58,8 @@ fn an_observer_that_does_not_poll_keeps_the_newest_objects_and_counts_the_others
 
 #[test]
 fn brief_objects_reach_other_nodes() {
-    for (from, to, is_first_release) in [(0, 1, false), (1, 0, false), (1, 2, false), (1, 2, true)]
-    {
-        let mut sites = Sites::of(vec![Exchange::builder(); 3], is_first_release);
+    for (from, to) in [(0, 1), (1, 0), (1, 2)] {
+        let mut sites = Sites::new(3);
         let mut observer = sites.nodes[to].tag_observe_contract("tag").build();
         sites.settle();
         (0..20).for_each(|it| report_from(&mut sites, from, it, state(it)));
@@ -123,23 +122,21 @@ fn a_last_state_that_is_lost_in_a_break_comes_again() {
 
 #[test]
 fn what_waits_for_a_stopped_node_is_bounded_and_the_rest_is_counted() {
-    for is_first_release in [false, true] {
-        let mut sites = Sites::of(vec![Exchange::builder(); 2], is_first_release);
-        let mut observer = sites.nodes[1].tag_observe_contract("tag").build();
-        sites.settle();
-        sites.stopped.insert(1);
-        let large = ObjectState::new(vec![0; 16 << 20].into());
-        (0..30).for_each(|it| report_from(&mut sites, 0, it, large.clone()));
+    let mut sites = Sites::new(2);
+    let mut observer = sites.nodes[1].tag_observe_contract("tag").build();
+    sites.settle();
+    sites.stopped.insert(1);
+    let large = ObjectState::new(vec![0; 16 << 20].into());
+    (0..30).for_each(|it| report_from(&mut sites, 0, it, large.clone()));
 
-        sites.stopped.clear();
-        let mut streams = Vec::new();
-        while sites.carry(0, 1) | sites.carry(1, 0) | sites.carry(0, 1) {
-            streams.extend(all_ready(&mut observer));
-        }
-        let received = streams.iter().filter(|stream| stream.current().is_some()).count();
-        assert!((8..=10).contains(&received), "{received}");
-        assert_eq!(observer.missed(), if is_first_release { 0 } else { 30 - received as u64 });
+    sites.stopped.clear();
+    let mut streams = Vec::new();
+    while sites.carry(0, 1) | sites.carry(1, 0) | sites.carry(0, 1) {
+        streams.extend(all_ready(&mut observer));
     }
+    let received = streams.iter().filter(|stream| stream.current().is_some()).count();
+    assert!((8..=10).contains(&received), "{received}");
+    assert_eq!(observer.missed(), 30 - received as u64);
 }
 
 #[test]

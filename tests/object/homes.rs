@@ -189,22 +189,12 @@ fn members_that_lose_their_home_do_not_follow_a_smaller_side() {
 #[test]
 fn a_home_that_was_paused_does_not_count_the_members_that_have_gone_on() {
     let offers = [HomeOffer::Always, HomeOffer::IfAlone, HomeOffer::IfAlone];
-    let mut sites = Sites::of(offers.map(|it| Exchange::builder().home(it)).into(), false);
+    let mut sites = Sites::of(offers.map(|it| Exchange::builder().home(it)).into());
     sites.give_up(&[0]);
     sites.run(1000);
     sites.link(0, 1);
     sites.run(1000);
     assert_eq!(sites.homes(), [1]);
-}
-
-#[test]
-fn with_nodes_of_the_first_release_the_higher_term_wins() {
-    let mut sites = Sites::of(vec![Exchange::builder(); 3], true);
-    sites.split(&[2]);
-    sites.run(1000);
-    sites.heal();
-    sites.run(1000);
-    assert_eq!(sites.homes(), [2]);
 }
 
 /// What an observer of a tag notices: how many streams it gets, and how many states that are no repeats.

@@ -19,3 +19,4 @@ mod support;
 mod tasks;
 mod threads;
 mod values;
+mod wire;

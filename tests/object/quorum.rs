@@ -14,7 +14,7 @@ const LEASE: Duration = Duration::from_secs(3);
 
 /// The nodes 0, 1 and 2 vote.
 fn sites(nodes: usize) -> Sites {
-    Sites::of(vec![Exchange::builder().quorum(["0", "1", "2"], LEASE); nodes], false)
+    Sites::of(vec![Exchange::builder().quorum(["0", "1", "2"], LEASE); nodes])
 }
 
 /// Returns the sink of a standby. The sink before it must have ended by then.

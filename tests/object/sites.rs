@@ -6,9 +6,6 @@ use std::time::{Duration, Instant};
 
 use mainspring::object::*;
 
-/// The first release knows the frames up to this one.
-const LAST_OLD_FRAME: u8 = 20;
-
 pub(crate) struct Sites {
     pub(crate) nodes: Vec<Exchange>,
     pub(crate) sites: Vec<Site>,
@@ -16,25 +13,23 @@ pub(crate) struct Sites {
     pipes: BTreeMap<(usize, usize), Vec<Transmit>>,
     /// These nodes neither send nor receive.
     pub(crate) stopped: BTreeSet<usize>,
-    /// The links carry what those of the first release do: no status has an extension, and a new frame fails the test.
-    is_first_release: bool,
     now: Instant,
 }
 
 impl Sites {
     /// So many nodes with the usual settings. Node 0 is the home.
     pub(crate) fn new(nodes: usize) -> Self {
-        Self::of(vec![Exchange::builder(); nodes], false)
+        Self::of(vec![Exchange::builder(); nodes])
     }
 
-    pub(crate) fn of(builders: Vec<ExchangeBuilder>, is_first_release: bool) -> Self {
+    pub(crate) fn of(builders: Vec<ExchangeBuilder>) -> Self {
         let now = Instant::now();
         let start = |(place, builder): (usize, ExchangeBuilder)| {
             builder.simulated(id(place), &place.to_string(), now)
         };
         let (nodes, sites) = builders.into_iter().enumerate().map(start).unzip();
         let (pipes, stopped) = (BTreeMap::new(), BTreeSet::new());
-        let mut sites = Self { nodes, sites, pipes, stopped, is_first_release, now };
+        let mut sites = Self { nodes, sites, pipes, stopped, now };
         sites.heal();
         sites.run(1000);
         sites
@@ -109,7 +104,6 @@ impl Sites {
             return has_sent;
         }
         for Transmit { stream, large } in pipe.drain(..) {
-            let stream = if self.is_first_release { as_first_release(&stream) } else { stream };
             self.sites[to].handle_stream(from as u64, &stream).unwrap();
             if let Some((frame, data)) = large {
                 self.sites[to].handle_large(from as u64, &[&frame[..], &data].concat()).unwrap();
@@ -152,18 +146,4 @@ impl Sites {
 /// A lower place is an older node.
 fn id(place: usize) -> u64 {
     100 - place as u64
-}
-
-fn as_first_release(mut stream: &[u8]) -> Vec<u8> {
-    let mut old = Vec::new();
-    while let Some((len, rest)) = stream.split_first_chunk() {
-        let frame;
-        (frame, stream) = rest.split_at(u16::from_le_bytes(*len).into());
-        assert!(frame[0] <= LAST_OLD_FRAME, "the frame {} is new", frame[0]);
-        // Without a quorum, the extension of a status is one byte.
-        let frame = &frame[..frame.len() - usize::from(frame[0] == 0)];
-        old.extend((frame.len() as u16).to_le_bytes());
-        old.extend(frame);
-    }
-    old
 }

@@ -12,6 +12,7 @@
 //! | file | content |
 //! |---|---|
 //! | `wire` | the frames |
+//! | `codes` | the numbers of the public enums in them |
 //! | `delta` | a state as its difference from the one before |
 //! | `agenda` | what a link has to send, in turn |
 //! | `transfer` | states over a link: whole or as differences, large ones apart |
@@ -20,6 +21,7 @@
 //! | `uplink` | a member's side |
 
 pub(super) mod agenda;
+mod codes;
 mod delta;
 pub(super) mod hold;
 pub(super) mod session;

@@ -150,8 +150,7 @@ impl Freshness {
 }
 
 /// Why a state is stale.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StaleReason {
     /// The exposer has ended, and no other one has sent a state yet.
