@@ -1,4 +1,4 @@
-/* What the tests in C share. It needs only the functions of commit cbebb1c. */
+/* What the tests in C share. It needs only the functions of released.h. */
 
 #define _POSIX_C_SOURCE 200809L
 

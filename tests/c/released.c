@@ -1,4 +1,4 @@
-/* Calls each function of commit cbebb1c, with right and with wrong arguments. It is also built with released.h. */
+/* Calls the basic functions, with right and with wrong arguments. It is also built with released.h. */
 
 #include "check.h"
 

@@ -1,12 +1,17 @@
-/* The header of commit 9444def8, without its comments and its version. It has all of the earlier releases.
+/* The header of commit b14ede77, without its comments and its version.
  * tests/header.rs checks that mainspring.h keeps all of it. */
 #ifndef MAINSPRING_H
 #define MAINSPRING_H
 #include <stddef.h>
 #include <stdint.h>
+#if defined(__cplusplus) && (__cplusplus >= 201103L || defined(_MSC_VER))
+#define MAINSPRING_ENUM_BASE : int
+#else
+#define MAINSPRING_ENUM_BASE
+#endif
 #define MAINSPRING_UNKNOWN 18446744073709551615ull
 #define MAINSPRING_FOREVER -1
-typedef enum mainspring_status {
+typedef enum mainspring_status MAINSPRING_ENUM_BASE {
   MAINSPRING_OK = 0,
   MAINSPRING_TIMEOUT = 1,
   MAINSPRING_CANCELLED = 2,
@@ -24,12 +29,12 @@ typedef enum mainspring_status {
   MAINSPRING_SYSTEM = 14,
   MAINSPRING_PANIC = 15,
 } mainspring_status;
-typedef enum mainspring_event_kind {
+typedef enum mainspring_event_kind MAINSPRING_ENUM_BASE {
   MAINSPRING_MESSAGE = 0,
   MAINSPRING_CLOCK = 1,
   MAINSPRING_GAP = 2,
 } mainspring_event_kind;
-typedef enum mainspring_ask_error {
+typedef enum mainspring_ask_error MAINSPRING_ENUM_BASE {
   MAINSPRING_ASK_NO_SERVER = 0,
   MAINSPRING_ASK_BUSY = 1,
   MAINSPRING_ASK_LEFT = 2,
@@ -39,7 +44,7 @@ typedef enum mainspring_ask_error {
   MAINSPRING_ASK_UNANSWERED = 6,
   MAINSPRING_ASK_BAD_ANSWER = 7,
 } mainspring_ask_error;
-typedef enum mainspring_freshness {
+typedef enum mainspring_freshness MAINSPRING_ENUM_BASE {
   MAINSPRING_LIVE = 0,
   MAINSPRING_EXPOSER_LOST = 1,
   MAINSPRING_HOME_LOST = 2,
@@ -178,6 +183,8 @@ enum mainspring_status mainspring_node_address(const struct mainspring_node *nod
                                                char *buffer,
                                                size_t capacity,
                                                size_t *len);
+enum mainspring_status mainspring_node_set_secrets(const struct mainspring_node *node, mainspring_text secrets);
+enum mainspring_status mainspring_node_reload_certificates(const struct mainspring_node *node);
 enum mainspring_status mainspring_node_events(const struct mainspring_node *node, struct mainspring_receiver **out);
 enum mainspring_status mainspring_node_topic(const struct mainspring_node *node,
                                              mainspring_text name,

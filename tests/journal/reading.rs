@@ -141,7 +141,7 @@ fn a_reader_stays_in_front_of_a_message_that_it_cannot_decode() {
     sender.send_batch([1, 2, 0]).unwrap();
     journal.start(&engine).unwrap().close().unwrap();
 
-    // The journals of 0.1.1 have no shapes.
+    // A journal may have no shapes.
     disk.put(&disk.names(".shape")[0], None);
     let mut reader = disk.folder().reader::<bool>(SCHEMA, Postcard, Seq::ZERO).unwrap();
     assert_eq!(messages_of(&drain(&mut reader).0), [true]);

@@ -1,8 +1,7 @@
 //! The files of each released version of the format keep opening.
 //!
-//! `version_1/` was written by the first release with a journal. Its writer was killed, so the last segment has zeros
-//! ahead. `version_1_shapes/` was written by commit f014628c, the first release with shapes. Never write these files
-//! again.
+//! `version_1/` is a journal without shapes. Its writer was killed, so the last segment has zeros ahead.
+//! `version_1_shapes/` was written by commit f014628c. Never write these files again.
 
 use std::collections::BTreeMap;
 use std::fs;

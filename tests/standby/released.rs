@@ -1,9 +1,8 @@
 //! The messages of each released version keep their meaning, and spoilt ones are refused.
 //!
-//! `version_1/` was written by the first release with streams: the upload of `tests/journal/version_1` in small pieces,
-//! and then a writer's records, snapshot and prune. Each line of `messages` has a subject and its message. `stream` is
-//! that writer's file. `mirror/` is the folder that a mirror of commit f014628c made from these messages. Never write
-//! these files again.
+//! `version_1/` has the upload of `tests/journal/version_1` in small pieces, and then a writer's records, snapshot and
+//! prune. Each line of `messages` has a subject and its message. `stream` is that writer's file. `mirror/` is the
+//! folder that a mirror of commit f014628c made from these messages. Never write these files again.
 
 use std::fs;
 use std::path::Path;

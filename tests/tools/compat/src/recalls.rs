@@ -1,4 +1,4 @@
-//! Trials of recalls, required pools and retained lines, which came with commit 9444def8. The first build publishes.
+//! Trials of recalls, required pools and retained lines. The first build publishes.
 
 use crate::process::{Build, Outcome, Process, expect};
 use crate::trials::{Trial, write_lines};

@@ -1,4 +1,4 @@
-//! Trials of routers and their clients, which came with commit cbebb1c. The first build exposes.
+//! Trials of routers and their clients. The first build exposes.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Trials of services, pools and feeds, which came with commit cbebb1c. The first build asks or publishes.
+//! Trials of services, pools and feeds. The first build asks or publishes.
 
 use std::collections::BTreeSet;
 

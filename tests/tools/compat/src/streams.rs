@@ -1,4 +1,4 @@
-//! Trials of journals in a stream, which came with commit f014628c. The first build writes first.
+//! Trials of journals in a stream. The first build writes first.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Trials of topics and objects, which each release has. The first build sends, and the second one receives.
+//! Trials of topics and objects. The first build sends, and the second one receives.
 //!
 //! The two share one state folder, unless a trial has a secret.
 
@@ -9,7 +9,7 @@ use crate::process::{Build, Outcome, Process, expect};
 pub(crate) type Trial = fn(&Build<'_>, &Build<'_>) -> Outcome;
 
 pub(crate) const ALL: [(&str, Trial); 12] = [
-    ("`members` shows the nodes of both builds, and their versions if it can", members),
+    ("`members` shows the nodes of both builds, and their versions", members),
     ("lines reach a running subscriber", running_subscriber),
     ("lines reach a later subscriber", later_subscriber),
     ("a secret file admits a node", secret_file),
@@ -54,10 +54,8 @@ fn members(from: &Build<'_>, to: &Build<'_>) -> Outcome {
 
 /// Checks what `members` shows of the node `a`, which is of the same build, and of the node `b`.
 fn expect_members(build: &Build<'_>, [own, other]: &[String; 2]) -> Outcome {
-    let shows_versions = own != "0.1.0";
-    let columns = if shows_versions { 3 } else { 2 };
     let expected = [["node", "topics", "version"], ["a", "first", own], ["b", "second", other]];
-    let expected = expected.iter().map(|row| row[..columns].join(" "));
+    let expected = expected.iter().map(|row| row.join(" "));
 
     let without_address = |row: &String| {
         let words = row.split_whitespace().enumerate().filter(|&(column, _)| column != 1);
@@ -66,13 +64,9 @@ fn expect_members(build: &Build<'_>, [own, other]: &[String; 2]) -> Outcome {
     let table = build.command("members")?.succeed()?;
     expect(Vec::from_iter(table.iter().map(without_address)), expected.collect())?;
 
-    if shows_versions {
-        let all: serde_json::Value =
-            build.command("members --json")?.succeed()?.concat().parse()?;
-        let shown = [0, 1].map(|node| all["nodes"][node]["version"].as_str());
-        expect(shown, [Some(own.as_str()), Some(other.as_str())])?;
-    }
-    Ok(())
+    let all: serde_json::Value = build.command("members --json")?.succeed()?.concat().parse()?;
+    let shown = [0, 1].map(|node| all["nodes"][node]["version"].as_str());
+    expect(shown, [Some(own.as_str()), Some(other.as_str())])
 }
 
 fn running_subscriber(from: &Build<'_>, to: &Build<'_>) -> Outcome {
@@ -105,20 +99,17 @@ fn two_secrets(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     let lines = write_lines(from, 10)?;
     let secrets = [from.command("secret")?.succeed()?, to.command("secret")?.succeed()?].concat();
     fs::write(from.file("both"), secrets.join("\n"))?;
-    let file_of = |build: &Build<'_>| -> Outcome<_> {
-        let help = build.command("subscribe --help")?.succeed()?.concat();
-        Ok(if help.contains("--verbose") { "both" } else { "one" }) // the two came together
-    };
-    let (sending, receiving) = (file_of(from)?, file_of(to)?);
 
     for secret in secrets {
         fs::write(from.file("one"), secret)?;
-        let address = std::net::UdpSocket::bind("127.0.0.1:0")?.local_addr()?;
-        let subscriber =
-            to.command(&format!("subscribe t --secret-file {receiving} -l {address}"))?;
-        from.command(&format!("publish t lines --secret-file {sending} -j {address}"))?
-            .succeed()?;
-        subscriber.expect_lines(&lines)?;
+        for (sending, receiving) in [("both", "one"), ("one", "both")] {
+            let address = std::net::UdpSocket::bind("127.0.0.1:0")?.local_addr()?;
+            let subscriber =
+                to.command(&format!("subscribe t --secret-file {receiving} -l {address}"))?;
+            from.command(&format!("publish t lines --secret-file {sending} -j {address}"))?
+                .succeed()?;
+            subscriber.expect_lines(&lines)?;
+        }
     }
     Ok(())
 }
@@ -155,7 +146,7 @@ fn large_line(from: &Build<'_>, to: &Build<'_>) -> Outcome {
 
 fn ended_subscriber(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     let lines = write_lines(from, 100)?;
-    // It keeps the topic subscribed: without a subscriber, the first release drops lines.
+    // It keeps the topic subscribed: without a subscriber, the publisher would wait for one.
     let staying = to.command("subscribe t")?;
     let ending = to.command("subscribe t --count 10")?;
     let mut publisher = from.command("publish t -w 2 --undelivered rest")?;

@@ -1,4 +1,4 @@
-//! A service with a standby. Each build since commit f014628c has its own copy of it.
+//! A service with a standby. Each build has its own copy of it.
 
 use mainspring::Engine;
 use mainspring::journal::{Mirror, Raw, Stream};

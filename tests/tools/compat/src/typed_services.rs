@@ -1,9 +1,9 @@
-//! Programs with services, pools and feeds. Each build since commit cbebb1c has its own copy of them.
+//! Programs with services, pools and feeds. Each build has its own copy of them.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use mainspring::node::{AskError, Gap, Node, TopicOptions};
+use mainspring::node::{AskError, Gap, Node};
 use mainspring::{Engine, Event};
 
 use crate::process::{LONG, Outcome, expect};
@@ -89,16 +89,6 @@ fn hold(prefetch: usize) -> Outcome {
     std::io::stdin().lines().for_each(drop);
     Ok(())
 }
-
-/// Lets the build of cbebb1c compile [`limit`], which it never runs. Later builds have a method of this name.
-#[allow(dead_code, reason = "only that build uses it")]
-trait BeforeTimeLimits: Sized {
-    fn job_timeout(self, _: Duration) -> Self {
-        unreachable!("this release has no time limits")
-    }
-}
-
-impl BeforeTimeLimits for TopicOptions<'_> {}
 
 /// Publishes two jobs with a time limit, and leaves at the end of its input.
 fn limit() -> Outcome {
