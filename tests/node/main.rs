@@ -36,6 +36,9 @@ mod services;
 mod skipped;
 #[cfg(unix)]
 mod state_folder;
+#[cfg(feature = "journal")]
+mod stored;
 mod stranger;
 mod support;
 mod ways;
+mod wire;
