@@ -40,7 +40,7 @@ mod slots {
     fn slot() -> (Publisher<State>, Latest<State>) {
         let slot = Engine::new().slot();
         let mut publisher = slot.publisher();
-        drop(publisher.publish([0; 100]).expect("the engine is open"));
+        publisher.publish([0; 100]).expect("the engine is open");
         (publisher, slot.latest())
     }
 
@@ -117,7 +117,7 @@ mod slots {
         group.bench_function("slot", |b| {
             let (mut publisher, mut latest) = slot();
             b.iter(|| {
-                drop(publisher.publish(state()).expect("the engine is open"));
+                publisher.publish(state()).expect("the engine is open");
                 latest.read().map(|state| state[9])
             });
         });

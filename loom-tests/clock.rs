@@ -5,7 +5,7 @@ use std::sync::Arc;
 use loom::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use loom::thread;
 use mainspring::Seq;
-use mainspring::parts::{ClockCell, ClockRecord, SeqCell, SeqState, Withdrawal};
+use mainspring::parts::{ClockCell, ClockRecord, SeqCell, SeqState};
 
 use crate::harness::{models, must_reach, reach};
 
@@ -156,7 +156,7 @@ fn a_cell_is_numbered_or_refused_at_the_close() {
     assert_eq!(claimer.join().unwrap(), found);
     assert_eq!((events.clock.now(), last), (last, u64::from(found.is_some())));
     if found.is_none() {
-        assert_eq!(events.cells[0].get(&events.clock), SeqState::Withdrawn(Withdrawal::Refused));
+        assert_eq!(events.cells[0].get(&events.clock), SeqState::Withdrawn);
     }
     reach(if found.is_some() { "numbered" } else { "refused" });
 }

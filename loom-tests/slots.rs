@@ -33,7 +33,7 @@ models! {
     a_state_is_kept_for_a_cut, 3, 5000;
     a_state_kept_for_a_cut_is_dropped_with_it, 4, 100;
     a_read_point_is_where_states_are_kept, 3, 1000;
-    a_read_point_is_no_lower_than_what_was_read, 3, 500;
+    a_read_point_is_no_lower_than_what_was_read, 3, 100;
     a_helped_reader_sees_what_its_helper_saw, 3, 1000;
 }
 
@@ -355,26 +355,27 @@ fn a_read_point_is_where_states_are_kept() {
         let (clock, pins) = (clock.clone(), pins.clone());
         move || _ = pins.view(&clock)
     });
-    let (_, at) = pins.acquire(&clock, Seq::ZERO).unwrap();
+    let (_, at) = pins.acquire(&clock).unwrap();
     let kept = pruner.join().unwrap();
     helper.join().unwrap();
     assert!(kept || at == Seq::new(1), "the state before 1 is read and was taken out");
 }
 
-/// A thread pins what it has seen above the clock, twice; another helps.
+/// A thread moves the clock, and takes a read point; another helps.
 fn a_read_point_is_no_lower_than_what_was_read() {
-    must_reach(&["above the clock"]);
+    must_reach(&["helped"]);
     let (clock, pins) = (Arc::new(ClockCell::new(0)), Arc::new(ReadPoints::default()));
     let helper = thread::spawn({
         let (clock, pins) = (clock.clone(), pins.clone());
         move || {
-            if pins.view(&clock).contains_any(Seq::new(5), Seq::new(8)) {
-                reach("above the clock");
+            if pins.view(&clock).contains_any(Seq::ZERO, Seq::new(3)) {
+                reach("helped");
             }
         }
     });
-    for seen in [5, 7] {
-        let (key, at) = pins.acquire(&clock, Seq::new(seen)).unwrap();
+    for seen in [1, 2] {
+        clock.claim_run(1);
+        let (key, at) = pins.acquire(&clock).unwrap();
         assert_eq!(at, Seq::new(seen));
         pins.release(key);
     }
@@ -397,7 +398,7 @@ fn a_helped_reader_sees_what_its_helper_saw() {
         let (clock, pins) = (clock.clone(), pins.clone());
         move || _ = pins.view(&clock)
     });
-    let (_, at) = pins.acquire(&clock, Seq::ZERO).unwrap();
+    let (_, at) = pins.acquire(&clock).unwrap();
     if at == Seq::new(1) {
         reach("after");
         assert_eq!(state.load(Relaxed), 1, "the clock covers it");

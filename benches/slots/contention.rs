@@ -46,7 +46,7 @@ impl StateCell for Mainspring {
         latest.clone()
     }
     fn publish((publisher, _): &mut Self::Publisher, state: State) {
-        drop(publisher.publish(state).expect("the engine is open"));
+        publisher.publish(state).expect("the engine is open");
     }
     fn wait(reader: &mut Self::Reader) -> bool {
         reader.wait_changed().is_ok()

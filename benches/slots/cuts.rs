@@ -45,7 +45,7 @@ pub(super) fn cut(c: &mut Criterion) {
 }
 
 fn publish(publisher: &mut Publisher<u64>, value: u64) {
-    drop(publisher.publish(value).expect("the engine is open"));
+    publisher.publish(value).expect("the engine is open");
 }
 
 fn sum(engine: &Engine, readers: &[Latest<u64>]) -> u64 {

@@ -164,7 +164,7 @@ impl PendingQueue {
             let mut all = std::mem::take(&mut self.marks);
             self.len = 0;
             while let Some(mark) = all.pop() {
-                if mark.withdrawal().is_some() {
+                if mark.is_withdrawn() {
                     withdrawn.push(mark);
                 } else {
                     self.len += 1;

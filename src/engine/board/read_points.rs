@@ -1,16 +1,13 @@
 //! Read points: sequence numbers at which cuts read many slots. The slots keep their versions for these numbers.
 //!
 //! ```text
-//!   cell   FREE ─▶ CLAIMED ─▶ PENDING + id ─▶ a sequence number ─▶ FREE
-//!                   `seen`      heavy barrier,
-//!                               then the clock
+//!   cell   FREE ─▶ PENDING + id ──heavy barrier, then the clock──▶ a sequence number ─▶ FREE
 //! ```
 //!
 //! **Why a read point is pending first.** If a reader read the clock first and registered that number afterwards, a
 //! publisher could prune the version in between. So the reader registers a pending read point, and then reads the clock
 //! to resolve it. A publisher that meets a pending read point resolves it itself, so it need not keep all versions
-//! meanwhile. Both resolve it to the higher of the clock and the sequence number that the reader has already seen,
-//! which can be just above the clock.
+//! meanwhile.
 //!
 //! **Why pruning is safe.** A publisher reads the clock at t, passes a light barrier, and looks at the read points. It
 //! prunes only versions that have a successor up to t.
@@ -36,8 +33,6 @@ use crate::sync::{Arc, Ordering::Relaxed, READ_POINTS_MAX, resume_panic};
 
 /// The cell is not in use.
 const FREE: u64 = u64::MAX;
-/// A reader is writing `seen`.
-const CLAIMED: u64 = u64::MAX - 1;
 /// From here on the cell holds a pending read point, and no sequence number.
 const PENDING: u64 = 3 << 62;
 
@@ -60,50 +55,44 @@ pub struct ReadPoints {
 
 struct Cell {
     state: AtomicU64,
-    /// The highest sequence number that the reader had seen.
-    seen: AtomicU64,
 }
 
 impl Default for ReadPoints {
     fn default() -> Self {
-        let cell = |_| Cell { state: AtomicU64::new(FREE), seen: AtomicU64::new(0) };
         Self {
             used: AtomicUsize::new(0),
             next_id: AtomicU64::new(0),
-            cells: std::array::from_fn(cell),
+            cells: std::array::from_fn(|_| Cell { state: AtomicU64::new(FREE) }),
             stores: Stack::default(),
         }
     }
 }
 
 impl ReadPoints {
-    /// Registers a read point at the clock, or at `seen` if that is higher. Returns its key and its sequence number, or
-    /// none if all cells are in use.
-    pub fn acquire(&self, clock: &ClockCell, seen: Seq) -> Option<(usize, Seq)> {
+    /// Registers a read point at the clock. Returns its key and its sequence number, or none if all cells are in use.
+    pub fn acquire(&self, clock: &ClockCell) -> Option<(usize, Seq)> {
         // Relaxed: the heavy barrier below orders it before the clock is read.
         self.used.fetch_add(1, Relaxed);
+        // Relaxed: the id only has to be unique.
+        let pending = PENDING + self.next_id.fetch_add(1, Relaxed);
         let free = self.cells.iter().position(|cell| {
-            // Relaxed, both: the exchange publishes nothing.
-            cell.state.compare_exchange(FREE, CLAIMED, Relaxed, Relaxed).is_ok()
+            // Release: a publisher that resolves the read point reads no older clock than this thread has seen.
+            cell.state
+                .compare_exchange(FREE, pending, ord!("pins.pending", Release), Relaxed)
+                .is_ok()
         });
         let Some(key) = free else {
             // Relaxed: nothing was registered.
             self.used.fetch_sub(1, Relaxed);
             return None;
         };
-        let cell = &self.cells[key];
-        // Relaxed, both: the store below publishes `seen`, and the id only has to be unique.
-        cell.seen.store(seen.get(), Relaxed);
-        let pending = PENDING + self.next_id.fetch_add(1, Relaxed);
-        // Release: a publisher that resolves the read point reads `seen`.
-        cell.state.store(pending, ord!("pins.pending", Release));
         // Pairs with the light barrier of the publishers that prune.
         heavy!("pins.take.heavy");
-        let seq = seen.get().max(clock.now());
+        let seq = clock.now();
         // Relaxed: other threads only compare the value. Acquire on failure: pairs with `Cell::resolve`. The publisher
         // has read the clock, and a reader at this sequence number must see what that clock covers.
         let resolved = ord!("pins.helped", Acquire);
-        match cell.state.compare_exchange(pending, seq, Relaxed, resolved) {
+        match self.cells[key].state.compare_exchange(pending, seq, Relaxed, resolved) {
             Ok(_) => Some((key, Seq::new(seq))),
             Err(resolved) => Some((key, Seq::new(resolved))),
         }
@@ -151,10 +140,9 @@ impl ReadPoints {
     pub(crate) fn scan(&self, clock: &ClockCell) -> ReadPointsView {
         let mut view = ReadPointsView::EMPTY;
         for cell in &self.cells {
-            // Relaxed: ordered by the barriers. Before `seen` is read there is one more barrier. Its fence makes this
-            // load pair with the store of a pending read point.
+            // Relaxed: ordered by the barriers. That of `resolve` makes this load pair with a pending read point.
             let mut seq = cell.state.load(Relaxed);
-            if (PENDING..CLAIMED).contains(&seq) {
+            if (PENDING..FREE).contains(&seq) {
                 seq = cell.resolve(seq, clock);
             }
             if seq < PENDING {
@@ -171,10 +159,9 @@ impl Cell {
     #[cold]
     fn resolve(&self, pending: u64, clock: &ClockCell) -> u64 {
         // Pairs with the light barriers of the publishers that have missed the read point: this clock is no lower than
-        // theirs. Also pairs with the store of the pending read point.
+        // theirs. Also pairs with the exchange that has made the read point pending.
         heavy!("pins.help.heavy");
-        // Relaxed: written before the read point was pending, or the exchange fails.
-        let seq = clock.now().max(self.seen.load(Relaxed));
+        let seq = clock.now();
         // Release: pairs with the exchange in `acquire`. Relaxed on failure: the value is only compared.
         match self.state.compare_exchange(pending, seq, ord!("pins.help", Release), Relaxed) {
             Ok(_) => seq,

@@ -14,7 +14,7 @@
 //! word. If the claimer is first, the holder's exchange fails or its check finds the number. If the holder is first,
 //! the claimer's exchange fails or its check finds the cell cancelled.
 
-use super::seq_cell::{SeqCell, SeqState, Withdrawal};
+use super::seq_cell::{SeqCell, SeqState};
 use super::{CLOSED, COUNT, ClockCell, Seq, tag};
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Ordering::Relaxed, READS_BEFORE_LOCKING};
@@ -43,7 +43,7 @@ impl RangeCell {
     pub fn cancel(&self) {
         // Most cells have their numbers. A failing exchange would take the cache line from the claimer.
         let is_decided = READS_BEFORE_LOCKING && self.last.get_final() != SeqState::Pending;
-        if !is_decided && !self.last.withdraw(Withdrawal::Refused) {
+        if !is_decided && !self.last.withdraw() {
             // Relaxed: that claim releases it.
             self.is_cancelled.store(true, Relaxed);
         }

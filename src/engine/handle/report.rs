@@ -25,7 +25,6 @@ pub struct Closing {
     /// A receiver that was dropped while it had unread messages is the cause, also if its thread has panicked. So is a
     /// journal that has failed before it had stored them. What a removed member of a group has missed is not counted:
     /// see [`ReceiverStats::missed`](crate::ReceiverStats::missed).
-    #[cfg_attr(feature = "serde", serde(default))]
     pub discarded_before: u64,
 }
 
@@ -47,7 +46,6 @@ pub struct Left {
     /// The receiver has received everything, but has not handled all of it.
     ///
     /// That is known only if the program holds a [`Progress`](crate::Progress) of the receiver.
-    #[cfg_attr(feature = "serde", serde(default))]
     pub unfinished: bool,
     /// The receivers that blocked these messages: the receiver itself, since no receiver keeps a message from another.
     pub held_by: Vec<Holder>,

@@ -45,20 +45,18 @@ pub struct Cut {
 }
 
 impl Cut {
-    pub(crate) fn new(shard: &Arc<Shard>, seen: Seq) -> Result<Self, CutError> {
+    pub(crate) fn new(shard: &Arc<Shard>) -> Result<Self, CutError> {
         let (read_point, at) = shard
             .global
             .read_points
-            .acquire(shard.clock(), seen)
+            .acquire(shard.clock())
             .ok_or(CutError::TooMany(READ_POINTS_MAX))?;
         Ok(Self { shard: shard.clone(), read_point, at })
     }
 
     /// Takes a cut that shows no state older than these handles have [read](Latest::read).
     ///
-    /// Its number is that of the clock, or the highest that one of the handles has read, which can be just above the
-    /// clock. For handles of several types, pass the highest number that they have [seen](Latest::seen) to
-    /// [`Engine::cut_at_least`](crate::Engine::cut_at_least).
+    /// Its number is that of the clock, as with [`Engine::cut`](crate::Engine::cut). The call needs no engine handle.
     ///
     /// # Errors
     ///
@@ -69,7 +67,7 @@ impl Cut {
         if slots.iter().any(|slot| !slot.slot().shard.is_of_same_engine(shard)) {
             return Err(CutError::Foreign);
         }
-        Self::new(shard, slots.iter().map(|slot| slot.seen()).max().unwrap_or_default())
+        Self::new(shard)
     }
 
     /// Returns the sequence number of the cut.

@@ -187,6 +187,7 @@ impl<C> CombiningGuard<'_, C> {
     }
 
     /// Makes this guard the last one. It stays valid until it is dropped.
+    #[allow(clippy::needless_pass_by_ref_mut, reason = "only the holder may end the lock")]
     pub fn poison(&mut self) {
         if self.lock.is_in_use() {
             self.lock.set_end(POISONED);

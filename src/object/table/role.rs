@@ -140,7 +140,7 @@ impl Table {
         let (Role::Home(own) | Role::Gathering(own)) = &mut self.role else { return };
         *own = office;
         for (_, object) in &self.objects {
-            if let Some(mut cell) = object.cell.lock(&mut self.wake_ups)
+            if let Some(cell) = object.cell.lock(&mut self.wake_ups)
                 && cell.last().is_some_and(|state| state.freshness.is_live())
             {
                 cell.restate(office);

@@ -303,10 +303,8 @@ fn a_wait_for_a_mark_searches_no_waiters() {
     });
     assert_no_search(|_, count| {
         let engine = Engine::builder().drive(Drive::manual(|| {})).build().unwrap();
-        let slot = engine.slot();
-        let mut publisher = slot.publisher();
-        let mut publications = many(count, || publisher.publish(0_u8).ok());
-        costs(&mut publications, |publication| publication.take().unwrap())
+        let mut tickets = many(count, || Some(engine.marker().submit()));
+        costs(&mut tickets, |ticket| ticket.take().unwrap())
     });
 }
 

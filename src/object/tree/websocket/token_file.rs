@@ -26,7 +26,7 @@ impl fmt::Display for TokensError {
 
 impl Error for TokensError {}
 
-/// Reads the [file of a router](crate::trees#rights).
+/// Reads the [file of a router](crate::manual::trees#rights).
 impl FromStr for Tokens {
     type Err = TokensError;
 

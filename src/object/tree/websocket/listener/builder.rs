@@ -139,7 +139,8 @@ impl ListenerBuilder {
         self
     }
 
-    /// Sets the most bytes of [memory](crate::trees#memory) for all clients together, with their contracts and states.
+    /// Sets the most bytes of [memory](crate::manual::trees#memory) for all clients together, with their contracts and
+    /// states.
     ///
     /// The default is 2 GiB, or eight times the limit of a state if that is more. From three quarters on, the listener
     /// takes no new client and no new contract. At the limit, it closes each connection that needs more.
