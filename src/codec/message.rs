@@ -6,7 +6,8 @@ use serde::de::DeserializeOwned;
 /// What a [topic](crate::node) can carry: any type that serde can serialize, and that a group can broadcast.
 ///
 /// `Bytes` are sent as they are. For any other type the two nodes choose a format that keeps the value: see
-/// [codecs](crate::codecs). The codecs `Postcard` and `Json` take these types, also for a [journal](crate::journal).
+/// [codecs](crate::manual::codecs). The codecs `Postcard` and `Json` take these types, also for a
+/// [journal](crate::journal).
 ///
 /// The sections below list the attributes of serde with which a topic refuses a message, or cannot keep its value.
 ///

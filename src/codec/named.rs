@@ -12,7 +12,7 @@ pub(crate) const JSON: &str = "json";
 
 pub(crate) type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Turns the messages of a topic or a journal into bytes, and back. [Codecs](crate::codecs) has an example.
+/// Turns the messages of a topic or a journal into bytes, and back. [Codecs](crate::manual::codecs) has an example.
 ///
 /// In a topic, an error or a panic makes one message undelivered, and the next ones pass. A [journal](crate::journal)
 /// records a topic's refused message as a gap, and ends if the message came from another input. Its readers cannot get

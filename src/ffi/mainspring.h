@@ -21,10 +21,10 @@
 #include <stdint.h>
 
 /* The version of this header. mainspring_version() returns that of the library. */
-#define MAINSPRING_VERSION "0.1.3"
+#define MAINSPRING_VERSION "0.2.0"
 #define MAINSPRING_VERSION_MAJOR 0
-#define MAINSPRING_VERSION_MINOR 1
-#define MAINSPRING_VERSION_PATCH 3
+#define MAINSPRING_VERSION_MINOR 2
+#define MAINSPRING_VERSION_PATCH 0
 
 /* A later library may return further values of an enum. C++ allows that only if the enum has a fixed type. */
 #if defined(__cplusplus) && (__cplusplus >= 201103L || defined(_MSC_VER))

@@ -349,7 +349,7 @@ impl Node {
     /// Replaces the secrets of this node while it runs.
     ///
     /// A connection goes on if the two nodes still have a secret in common. Any other one is closed within ten seconds.
-    /// [Operations](crate::operations#a-new-secret) has the steps for a cluster.
+    /// [Operations](crate::manual::operations#a-new-secret) has the steps for a cluster.
     ///
     /// ```
     /// # use mainspring::{Engine, node::*};

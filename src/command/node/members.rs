@@ -53,7 +53,7 @@ const AFTER_HELP: &str = r#"Columns:
   no link   the nodes to which a node has no connection; shown only if there are any
 
 With --json, in one line:
-  {"nodes":[{"node":"a","address":"10.0.0.2:7001","version":"0.1.3",
+  {"nodes":[{"node":"a","address":"10.0.0.2:7001","version":"0.2.0",
              "topics":[{"topic":"jobs","subscribers":[{"node":"b","sent":12,"behind":2}],
                         "pools":[{"pool":"p","waiting":3,"oldest_seconds":0.5,
                                   "workers":[{"node":"b","id":"w1","held":2}]}]}]}],

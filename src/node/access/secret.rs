@@ -79,7 +79,7 @@ impl FromStr for Secret {
     }
 }
 
-/// The secrets of a node: one, or two while the cluster [changes its secret](crate::operations#a-new-secret).
+/// The secrets of a node: one, or two while the cluster [changes its secret](crate::manual::operations#a-new-secret).
 ///
 /// Two nodes connect if they have a secret in common. As text, each secret is a line; their order does not matter.
 ///

@@ -30,7 +30,7 @@ const SERVERS: &str = "servers";
 /// Sends requests of the type `Q` to servers on any node, and returns their answers of the type `A`.
 ///
 /// This is a handle. Clones belong to the same service, and threads and tasks can share one.
-/// [`Node::service`](crate::node::Node::service) returns it. [Services](crate::services) is the guide.
+/// [`Node::service`](crate::node::Node::service) returns it. [Services](crate::manual::services) is the guide.
 ///
 /// One server gets each request, at most once. Each request ends once: with the answer, or with an error that says
 /// whether it [may have run](super::AskError::may_have_run).
