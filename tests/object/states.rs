@@ -72,7 +72,7 @@ fn snapshot_while_exposers_publish_at_full_rate() {
     writer.join().unwrap();
 }
 
-/// Marks of another thread keep the dispatcher busy, so many states get their numbers after the reader was woken.
+/// Marks of another thread claim numbers beside the states.
 #[test]
 fn a_parked_reader_misses_no_state() {
     for drive in [Drive::default(), Drive::thread(Idle::Park)] {
@@ -147,7 +147,7 @@ fn a_reader_finds_each_object_while_others_come_and_go() {
 }
 
 #[test]
-fn all_streams_are_woken_by_the_pass_that_numbers_a_state() {
+fn a_state_wakes_all_streams_without_a_manual_pass() {
     let engine = Engine::builder().drive(Drive::manual(|| {})).build().unwrap();
     let exchange = Exchange::on(&engine);
     let (observers, (_exposer, sink)) = ([(); 3].map(|()| observe(&exchange)), expose(&exchange));
@@ -155,12 +155,9 @@ fn all_streams_are_woken_by_the_pass_that_numbers_a_state() {
     for (observer, stream) in observers {
         readers.push((observer, executor.spawn(futures_util::StreamExt::into_future(stream))));
     }
-    for number in [1, 2] {
-        while executor.try_tick() {}
-        sink.publish(state(number)).unwrap();
-    }
+    while executor.try_tick() {}
     assert!(readers.iter().all(|(_, reader)| !reader.is_finished()));
-    engine.pass();
+    sink.publish(state(1)).unwrap();
     while executor.try_tick() {}
     assert!(readers.iter().all(|(_, reader)| reader.is_finished()));
 }

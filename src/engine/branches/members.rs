@@ -28,7 +28,7 @@ pub(crate) fn join(member: Arc<Cursor>, sent: Vec<Sent>, new_inbox: Option<Arc<I
 
         dispatcher.after(sent, move |dispatcher| {
             if let Some(inbox) = new_inbox {
-                inbox.set_joined_at(dispatcher.now());
+                inbox.set_joined_at(dispatcher.joining_seq());
             }
             member.begin(dispatcher.destinations());
         });

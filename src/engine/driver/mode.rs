@@ -82,7 +82,8 @@ pub enum Drive {
     ///
     /// The thread calls [`Engine::pass`](crate::Engine::pass) again and again. So messages get their sequence numbers
     /// although no thread waits for them, and the clock moves while every receiver is busy. All other calls work as
-    /// with [`Callers`](Self::Callers). To keep them from running passes, take [`Drive::manual`].
+    /// with [`Callers`](Self::Callers), but no handle can [spin](crate::Options::spin). To keep these calls from
+    /// running passes, take [`Drive::manual`].
     ///
     /// The thread ends when the last [`Engine`](crate::Engine) handle is dropped, or when the engine is closed. The
     /// remaining senders and receivers work on. So keep a handle as long as you want the thread.
@@ -109,7 +110,7 @@ pub enum Drive {
     ///
     /// Calls that wait (`recv`, `send` to a full lane, `send_stamped`, `wait_for`) park until another thread runs a
     /// pass. A program with one thread uses the `try_` forms. Keep an engine handle: without one, no pass can run. The
-    /// state of a [`Slot`](crate::Slot) needs no pass.
+    /// state of a [`Slot`](crate::Slot) needs no pass, so it comes before the marks that wait for one.
     ///
     /// A pass assigns the numbers of each lane's messages together. The order of the lanes is not promised. If a script
     /// needs an order over several targets, use an [`Outbox`](crate::Outbox).

@@ -72,7 +72,7 @@ impl<T: 'static> Reader<T> {
     ///
     /// It follows the journal also across restarts of the writer, and so never ends. While it waits, it looks at the
     /// file `head` each millisecond, and after an idle second each 50 ms. On Linux, a write to that file on
-    /// the same machine also wakes it at once. It asks for no ticks.
+    /// the same machine also wakes it at once, by one descriptor of inotify for the process. It asks for no ticks.
     ///
     /// After a loss of power or in a copy, `head` can be old. [`recv`](Self::recv) then waits for the next writer, and
     /// [`try_recv`](Self::try_recv) reads on to the last whole block. If a restore or a repair takes away what the

@@ -38,7 +38,7 @@ impl Tenure {
     /// state gets a still higher version, so that the member takes it. If the home has it, an heir's state replaces it.
     pub(super) fn reconcile(
         self,
-        mut cell: CellGuard<'_>,
+        cell: CellGuard<'_>,
         theirs: DataVersion,
     ) -> Option<CellGuard<'_>> {
         let Some(own) = cell.last() else { return Some(cell) };
