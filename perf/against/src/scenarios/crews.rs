@@ -148,7 +148,8 @@ pub(crate) fn quiet_after_flood(share: f64) -> f64 {
 /// Clients ask one server, and each waits for its answer. Returns the nanoseconds for one call.
 pub(crate) fn calls(clients: usize) -> f64 {
     let engine = Engine::new();
-    let (ask, questions) = engine.channel::<(usize, u64)>();
+    let questions = engine.receiver::<(usize, u64)>();
+    let ask = load::lanes(&engine, &questions, clients);
     let (mut answer, answers): (Vec<_>, Vec<_>) = (0..clients).map(|_| engine.channel()).unzip();
     let serve = move || {
         let mut count = Count::default();
@@ -158,7 +159,7 @@ pub(crate) fn calls(clients: usize) -> f64 {
         }
         count
     };
-    let ends = vec![ask; clients].into_iter().zip(answers).enumerate();
+    let ends = ask.into_iter().zip(answers).enumerate();
     let clients = ends.map(|(client, (mut ask, mut answers))| {
         move |number| {
             ask.send((client, number)).unwrap();

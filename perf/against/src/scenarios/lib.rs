@@ -1,10 +1,10 @@
 //! The rows of `cargo perf against`. Each run of a row is a process, which prints one cost: nanoseconds, or bytes.
 //!
-//! The scenarios use only calls that both the release, b14ede77, and the checkout have. A scenario
-//! panics if a message is lost.
+//! The scenarios use only calls that both the release, b14ede77, and the checkout have. So a further lane comes
+//! from `Engine::sender`. A scenario panics if a message is lost.
 //!
-//! `load` has the loops that all share. `streams`, `singles`, `tasks`, `crews`, `groups`, `journal` and `memory` have
-//! the scenarios. `affinity` and `logs` belong to `cargo perf`.
+//! `load` has the loops that all share. `streams`, `merges`, `singles`, `tasks`, `crews`, `groups`, `journal` and
+//! `memory` have the scenarios. `affinity` and `logs` belong to `cargo perf`.
 
 #![cfg(target_os = "linux")]
 
@@ -17,6 +17,7 @@ mod load;
 #[path = "../../../journal/src/logs.rs"]
 mod logs;
 mod memory;
+mod merges;
 mod singles;
 mod streams;
 mod tasks;
@@ -27,6 +28,7 @@ use std::{env, panic, process, thread};
 use mainspring::{Drive, Engine, Idle};
 
 use crate::crews::Crew;
+use crate::merges::Call;
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -42,21 +44,37 @@ pub const ROWS: &[Row] = &[
     ("stream-strings", streams::strings),
     ("senders-4", || streams::many_to_one(4)),
     ("senders-100", || streams::many_to_one(100)),
-    ("shared-sender-4", || streams::shared_sender(4)),
+    ("shared-sender-4", || streams::shared_sender(4, 1024)),
+    ("shared-sender-100-slots-16", || streams::shared_sender(100, 16)),
+    ("shared-sender-100-slots-64", || streams::shared_sender(100, 64)),
     ("jobs-4", || streams::jobs(4, false)),
     ("jobs-progress-4", || streams::jobs(4, true)),
-    ("stamped-merge", streams::stamped_merge),
+    ("merge", || merges::senders(2, Call::Send)),
+    ("stamped-merge", || merges::senders(2, Call::SendStamped)),
+    ("merge-lanes-100", || merges::senders(100, Call::Send)),
+    ("stamped-merge-lanes-100", || merges::senders(100, Call::SendStamped)),
+    ("merge-shared", || merges::shared_senders(Call::Send)),
+    ("stamped-merge-shared", || merges::shared_senders(Call::SendStamped)),
+    ("merge-broadcast", || merges::broadcasters(Call::Send)),
+    ("stamped-merge-broadcast", || merges::broadcasters(Call::SendStamped)),
+    ("merge-batches-4", merges::batches::<4>),
+    ("merge-batches-256", merges::batches::<256>),
+    ("merge-outbox", merges::outbox),
+    ("map-alone", merges::map_alone),
     ("single", singles::send_and_receive),
     ("single-job-progress", singles::job_with_progress),
     ("round-trip", singles::round_trip),
     ("round-trip-busy", || busy(singles::round_trip)),
     ("reply", singles::reply),
     ("channel-per-message", singles::channel_per_message),
+    ("lane-per-message", singles::lane_per_message),
     ("clone-per-message", || singles::clone_per_message(0)),
     ("clone-beside-silent", || singles::clone_per_message(20_000)),
     ("clone-stream", streams::clone_per_message),
     ("task-stream", || tasks::many_to_one(1)),
     ("task-senders-100", || tasks::many_to_one(100)),
+    ("task-shared-100-slots-16", || tasks::shared_sender(100, 16)),
+    ("task-shared-100-slots-64", || tasks::shared_sender(100, 64)),
     ("task-broadcast-100", || tasks::broadcast(100)),
     ("task-round-trip", tasks::round_trip),
     ("channels-4", || Crew::in_turn(4).flood()),
@@ -87,6 +105,7 @@ pub const ROWS: &[Row] = &[
     ("journal-stream", journal::stream),
     ("journal-typed", journal::typed_stream),
     ("journal-replay", journal::replay),
+    ("journal-skipping-input", journal::skipping_input),
     ("journal-p50", journal::single_record),
     ("journal-busy-p50", || busy(journal::single_record)),
     ("channels-memory", || memory::peak_of(memory::channels)),

@@ -4,7 +4,7 @@ use std::iter::Sum;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use mainspring::Receiver;
+use mainspring::{Engine, Receiver, Sender, SharedSender};
 
 /// The time for one or two threads. Many short runs tell more than a few long ones.
 pub(crate) const SHORT: Duration = Duration::from_millis(50);
@@ -66,6 +66,29 @@ pub(crate) fn repeat_until(deadline: Instant, mut step: impl FnMut(u64)) -> Coun
 pub(crate) fn time_each(step: impl FnMut(u64)) -> f64 {
     let began = Instant::now();
     repeat_until(began + SHORT, step).ns_each(began)
+}
+
+/// Returns `count` senders to one receiver, each with a lane of its own.
+pub(crate) fn lanes<T: Send + 'static>(
+    engine: &Engine,
+    to: &Receiver<T>,
+    count: usize,
+) -> Vec<Sender<T>> {
+    let address = to.address();
+    (0..count).map(|_| engine.sender(&address).unwrap()).collect()
+}
+
+/// Returns a channel with `count` senders, each with a lane of its own.
+pub(crate) fn fan_in(count: usize) -> (Vec<Sender<u64>>, Receiver<u64>) {
+    let engine = Engine::new();
+    let receiver = engine.receiver();
+    (lanes(&engine, &receiver, count), receiver)
+}
+
+/// Returns a channel with `count` senders, which share one lane of so many slots.
+pub(crate) fn shared_lane(count: usize, slots: usize) -> (Vec<SharedSender<u64>>, Receiver<u64>) {
+    let (sender, receiver) = Engine::new().options().capacity(slots).channel().unwrap();
+    (vec![sender.into_shared(); count], receiver)
 }
 
 /// Returns a reader for [`flood`], which receives until its channel is closed.

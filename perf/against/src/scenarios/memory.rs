@@ -4,6 +4,8 @@ use std::fs;
 
 use mainspring::Engine;
 
+use crate::load::fan_in;
+
 /// Returns the bytes by which the scenario raises the peak.
 pub(crate) fn peak_of<T>(scenario: fn() -> T) -> f64 {
     let before = peak_bytes();
@@ -30,8 +32,7 @@ pub(crate) fn channels() -> impl Sized {
 
 /// 10,000 senders of one channel, each of which has sent one message.
 pub(crate) fn senders() -> impl Sized {
-    let (sender, mut receiver) = Engine::new().channel::<u64>();
-    let mut senders = vec![sender; 10_000];
+    let (mut senders, mut receiver) = fan_in(10_000);
     for sender in &mut senders {
         sender.send(7).unwrap();
         assert_eq!(receiver.recv().unwrap().1, 7);

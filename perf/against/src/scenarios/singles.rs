@@ -4,7 +4,7 @@ use std::thread;
 
 use mainspring::{Engine, Reply};
 
-use crate::load::time_each;
+use crate::load::{lanes, time_each};
 use crate::streams::send_by;
 
 pub(crate) fn send_and_receive() -> f64 {
@@ -62,16 +62,29 @@ pub(crate) fn channel_per_message() -> f64 {
     })
 }
 
-/// A clone sends one message and is dropped, beside `silent` clones that never send.
+/// A clone of a `SharedSender` sends one message and is dropped, beside `silent` lanes that never send.
 pub(crate) fn clone_per_message(silent: usize) -> f64 {
-    let (mut sender, mut receiver) = Engine::new().channel();
+    let engine = Engine::new();
+    let (sender, mut receiver) = engine.channel();
+    let sender = sender.into_shared();
+    let _silent = lanes(&engine, &receiver, silent);
     sender.send(0).unwrap();
     receiver.recv().unwrap();
-    let _silent = Vec::from_iter((0..silent).map(|_| sender.clone()));
     time_each(|number| {
         sender.clone().send(number).unwrap();
         assert_eq!(receiver.recv().unwrap().1, number);
-        // The receiver finds that the clone has ended.
+    })
+}
+
+/// A new `Sender` sends one message and is dropped.
+pub(crate) fn lane_per_message() -> f64 {
+    let engine = Engine::new();
+    let (_keeps_open, mut receiver) = engine.channel();
+    let address = receiver.address();
+    time_each(|number| {
+        engine.sender(&address).unwrap().send(number).unwrap();
+        assert_eq!(receiver.recv().unwrap().1, number);
+        // The receiver finds that the sender has ended.
         assert!(receiver.try_recv().is_err());
     })
 }

@@ -2,7 +2,7 @@
 
 use mainspring::{Engine, Sender};
 
-use crate::load::{Count, LONG, SHORT, flood, reader};
+use crate::load::{Count, LONG, SHORT, fan_in, flood, reader, shared_lane};
 
 pub(crate) fn send_by(mut sender: Sender<u64>) -> impl FnMut(u64) + Send {
     move |number| sender.send(number).unwrap()
@@ -35,14 +35,13 @@ pub(crate) fn strings() -> f64 {
 }
 
 pub(crate) fn many_to_one(threads: usize) -> f64 {
-    let (sender, receiver) = Engine::new().channel();
-    flood(LONG, vec![sender; threads].into_iter().map(send_by), [reader(receiver)], 1)
+    let (senders, receiver) = fan_in(threads);
+    flood(LONG, senders.into_iter().map(send_by), [reader(receiver)], 1)
 }
 
-pub(crate) fn shared_sender(threads: usize) -> f64 {
-    let (sender, receiver) = Engine::new().channel();
-    let senders = vec![sender.into_shared(); threads].into_iter();
-    let senders = senders.map(|sender| move |number| sender.send(number).unwrap());
+pub(crate) fn shared_sender(threads: usize, slots: usize) -> f64 {
+    let (senders, receiver) = shared_lane(threads, slots);
+    let senders = senders.into_iter().map(|sender| move |number| sender.send(number).unwrap());
     flood(LONG, senders, [reader(receiver)], 1)
 }
 
@@ -55,28 +54,9 @@ pub(crate) fn jobs(workers: usize, holds_progress: bool) -> f64 {
     flood(LONG, [send_by(sender)], workers, 1)
 }
 
-/// The README's program: `send_stamped` into two channels in turn, and a `Merge` that has to keep their order.
-pub(crate) fn stamped_merge() -> f64 {
-    let engine = Engine::new();
-    let (orders, placed) = engine.channel();
-    let (cancels, cancelled) = engine.channel();
-    let mut senders = [orders, cancels];
-    let mut merge = placed.merge(cancelled).unwrap();
-
-    let send = move |number| _ = senders[number as usize % 2].send_stamped(number).unwrap();
-    let read = move || {
-        let mut count = Count::default();
-        for (expected, (_, number)) in (0..).zip(merge.messages()) {
-            assert_eq!(number, expected);
-            count.add(number);
-        }
-        count
-    };
-    flood(SHORT, [send], [read], 1)
-}
-
-/// Each message is sent by a clone of its own.
+/// Each message is sent by its own clone of a `SharedSender`.
 pub(crate) fn clone_per_message() -> f64 {
     let (sender, receiver) = Engine::new().channel();
+    let sender = sender.into_shared();
     flood(SHORT, [move |number| sender.clone().send(number).unwrap()], [reader(receiver)], 1)
 }

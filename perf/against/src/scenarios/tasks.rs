@@ -6,7 +6,7 @@ use mainspring::{Engine, Receiver};
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;
 
-use crate::load::{Count, SHORT};
+use crate::load::{Count, SHORT, fan_in, shared_lane};
 
 /// `repeat_until` for tasks.
 async fn repeat_until(deadline: Instant, mut step: impl AsyncFnMut(u64)) -> Count {
@@ -44,8 +44,16 @@ fn run<Sending: Future<Output = Count> + Send + 'static>(
 }
 
 pub(crate) fn many_to_one(tasks: usize) -> f64 {
-    let (sender, receiver) = Engine::new().channel();
-    let senders = vec![sender; tasks].into_iter().map(|mut sender| {
+    let (senders, receiver) = fan_in(tasks);
+    let senders = senders.into_iter().map(|mut sender| {
+        |end| repeat_until(end, async move |number| sender.send_async(number).await.unwrap())
+    });
+    run(senders, [read(receiver)])
+}
+
+pub(crate) fn shared_sender(tasks: usize, slots: usize) -> f64 {
+    let (senders, receiver) = shared_lane(tasks, slots);
+    let senders = senders.into_iter().map(|sender| {
         |end| repeat_until(end, async move |number| sender.send_async(number).await.unwrap())
     });
     run(senders, [read(receiver)])
