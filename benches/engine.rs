@@ -247,7 +247,7 @@ mod engine {
         for lanes in [1_usize, 12, 1_000] {
             group.bench_function(BenchmarkId::new("lanes", lanes), |b| {
                 let (tx, mut rx) = Engine::new().channel::<u64>();
-                let _senders = vec![tx; lanes];
+                let _others: Vec<_> = (1..lanes).map(|_| tx.new_lane()).collect();
                 b.iter(|| rx.try_recv().expect_err("nothing was sent"));
             });
         }
@@ -287,7 +287,7 @@ mod engine {
         fn of(lanes: usize) -> Self {
             let engine = manual_engine();
             let (sender, receiver) = engine.channel();
-            let mut senders: Vec<_> = (1..lanes).map(|_| sender.clone()).collect();
+            let mut senders: Vec<_> = (1..lanes).map(|_| sender.new_lane()).collect();
             senders.push(sender);
             let mut lanes = Self { engine, senders, receiver };
             // The first round also joins and allocates.

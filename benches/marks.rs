@@ -70,7 +70,7 @@ mod marks {
                 let marker = engine.marker();
                 let (first, _rx) = engine.channel::<u64>();
                 let join = || -> (Vec<_>, Vec<_>) {
-                    let senders: Vec<_> = (0..count).map(|_| first.clone()).collect();
+                    let senders: Vec<_> = (0..count).map(|_| first.new_lane()).collect();
                     // Adds the senders first, so that the measured pass only has to end them.
                     open(marker.submit().wait());
                     let sources = senders.iter().map(|tx| tx.source()).collect();
@@ -96,7 +96,7 @@ mod marks {
         fn new(engine: &Engine) -> Self {
             let over = Arc::new(AtomicBool::new(false));
             let (tx, mut rx) = engine.channel::<u64>();
-            let mut threads: Vec<_> = [tx.clone(), tx]
+            let mut threads: Vec<_> = [tx.new_lane(), tx]
                 .into_iter()
                 .map(|mut tx| {
                     let over = over.clone();

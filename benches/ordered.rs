@@ -1,8 +1,8 @@
 //! What the order costs a single message, on one thread: each message is received before the next one is sent.
 //! `cargo perf ordered` compares the same uses with other crates.
 //!
-//! - *hello* differs. It is the README's program as a stream: another thread calls `send_stamped` on two channels in
-//!   turn, and this one reads their merge.
+//! - *hello* differs. It is the README's program as a stream: another thread calls `send` on two channels in turn,
+//!   and this one reads their merge.
 //! - *senders*: the senders of one receiver take turns, by their number.
 //! - *progress*: the receiver publishes its progress. *events*: it receives by the call that also reports the clock.
 //! - *merge*: the channels of a merge take turns, by their number.
@@ -57,9 +57,8 @@ mod ordered {
             let ((mut orders, of_orders), (mut cancels, of_cancels)) =
                 (engine.channel::<u64>(), engine.channel());
             let mut all = Merge::<u64>::new([of_orders, of_cancels]).expect("they have one engine");
-            let gateway = thread::spawn(move || {
-                while orders.send_stamped(1).is_ok() && cancels.send_stamped(1).is_ok() {}
-            });
+            let gateway =
+                thread::spawn(move || while orders.send(1).is_ok() && cancels.send(1).is_ok() {});
 
             b.iter(|| all.recv().expect("the gateway goes on"));
 
@@ -73,7 +72,9 @@ mod ordered {
         for count in [2_usize, 32] {
             group.bench_function(BenchmarkId::new("in turn", count), |b| {
                 let (tx, mut rx) = Engine::new().channel();
-                in_turn(b, &mut vec![tx; count], || rx.recv().expect("it was sent"));
+                let mut senders: Vec<_> = (0..count).map(|_| tx.new_lane()).collect();
+                drop(tx);
+                in_turn(b, &mut senders, || rx.recv().expect("it was sent"));
             });
         }
         group.finish();

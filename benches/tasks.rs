@@ -207,7 +207,8 @@ mod tasks {
                     (0..tasks).map(|_| engine.channel()).unzip();
                 let (done, mut ended) = engine.channel();
                 for (seed, rx) in (0..).zip(receivers) {
-                    executor.spawn(pass_tokens(seed, rx, senders.clone(), done.clone())).detach();
+                    let own = senders.iter().map(|tx| tx.new_lane()).collect();
+                    executor.spawn(pass_tokens(seed, rx, own, done.new_lane())).detach();
                 }
                 b.iter(|| {
                     senders[0].send(STREAM).expect("the task is there");

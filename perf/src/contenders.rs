@@ -12,7 +12,7 @@
 //! | `rtrb`, `disruptor` | rings, which leave the `waiting` to their users |
 //! | `broadcasts` | one sender to several receivers |
 //! | `sequencers`, `clocked_dispatch` | total orders |
-//! | `gateways` | senders that wait for the sequence number of each message |
+//! | `gateways` | senders into a merge, and senders that wait for the sequence number of each message |
 //! | `work_queues` | several receivers that share the messages of one channel |
 //! | `states` | cells that hold the newest value |
 //! | `singles` | a progress, merges, groups and stages, for single messages |
@@ -61,20 +61,28 @@ pub(crate) trait Pair: Contender {
     fn pair(&self, load: &Load) -> Result<(impl Sender, impl Receiver)>;
 }
 
-/// Channels whose sender can be cloned.
+/// Channels with several senders.
 pub(crate) trait FanIn: Contender {
-    type Sender: Sender + Clone;
+    type Sender: Sender;
     type Receiver: Receiver;
 
     fn channel(&self, load: &Load) -> Result<(Self::Sender, Self::Receiver)>;
 
+    /// Returns a further sender to the same receiver. A peer clones its sender.
+    fn new_lane(sender: &Self::Sender) -> Self::Sender;
+
     /// Returns a sender whose clones share one queue, as those of most peers do anyway.
-    fn share(sender: Self::Sender) -> impl Sender + Clone {
-        sender
-    }
+    fn share(sender: Self::Sender) -> impl Sender + Clone;
 }
 
-/// What the clones of mainspring's sender are. A peer has one kind of sender.
+/// Returns `count` senders: `first`, and those that `another` makes from it.
+pub(crate) fn several<S>(first: S, count: usize, another: impl Fn(&S) -> S) -> Vec<S> {
+    let mut senders = Vec::from_iter((1..count).map(|_| another(&first)));
+    senders.push(first);
+    senders
+}
+
+/// What the senders of one receiver are in mainspring. A peer has one kind of sender.
 #[derive(Clone, Copy)]
 pub(crate) enum Clones {
     /// Each is a `Sender` with a lane of its own.
@@ -195,7 +203,7 @@ mod tests {
         let contender = C::open(&load).unwrap();
         let (sender, _receiver) = contender.channel(&load).unwrap();
         let fill = |sender: &mut C::Sender| (0..).take_while(|&nth| sender.try_send(nth)).count();
-        vec![sender; 4].iter_mut().map(fill).sum()
+        several(sender, 4, C::new_lane).iter_mut().map(fill).sum()
     }
 
     #[test]

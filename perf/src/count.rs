@@ -21,7 +21,7 @@ use crate::failure::{Failure, Result};
 use crate::scenario::Scenario;
 use crate::{child, progress, targets};
 
-/// The scenario that is counted for `churn`, in which the number of clones depends on the scheduler.
+/// The scenario that is counted for `churn`, in which the number of visits depends on the scheduler.
 pub(crate) const VISITS: &str = "visits";
 
 /// The argument that selects the [`forms`], in place of a scenario.

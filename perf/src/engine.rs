@@ -52,15 +52,18 @@ pub(crate) const ENGINE: Table = &[
     ("local-one-to-one",    &[Flume, Crossfire]),
     ("funnels",             &[TokioMpsc, Tachyonix]),
     ("funnels-shared",      &[TokioMpsc, Kanal]),
+    ("shared-tasks-16",     &[TokioMpsc]),
+    ("shared-tasks-64",     &[TokioMpsc]),
     ("mesh",                &[TokioMpsc, Tachyonix]),
     ("mesh-shared",         &[TokioMpsc]),
 ];
 
 #[rustfmt::skip]
 pub(crate) const ORDERED: Table = &[
-    ("hello",                &[Select]),
+    ("hello",                &[Select, OneEnum]),
     ("hello-batches",        &[Select]),
     ("hello-watched",        &[Select]),
+    ("hello-stamped",        &[Select]),
     ("hello-mixed",          &[Select]),
     ("gateways-4",           &[Select]),
     ("hello-shared",         &[MutexCrossbeam]),

@@ -9,6 +9,7 @@ use gauge::{Better, Measure, Probe, Sample};
 use mainspring::{Arena, Engine, Frame};
 use nexus_logbuf::queue::{mpsc, spsc};
 
+use crate::contenders::several;
 use crate::effort::Effort;
 use crate::failure::{Failure, Result};
 use crate::versions;
@@ -112,7 +113,7 @@ fn read(bytes: &[u8]) -> u64 {
 fn frames(stream: &Stream) -> u64 {
     let (tx, mut rx) = Engine::new().channel::<Frame>();
     thread::scope(|scope| {
-        for mut tx in vec![tx; stream.senders as usize] {
+        for mut tx in several(tx, stream.senders as usize, mainspring::Sender::new_lane) {
             scope.spawn(move || {
                 let mut arena = Arena::with_capacity(2 * stream.bytes_in_flight());
                 stream.each().try_for_each(|bytes| tx.send(arena.copy(bytes)))

@@ -6,7 +6,7 @@
 //! | `flow` | the threads of a stream, which most scenarios share |
 //! | `streams`, `groups` | throughput to one receiver each, and to a group |
 //! | `orders` | throughput with sequence numbers: total orders and states |
-//! | `gateways` | senders that wait for the sequence number of each message |
+//! | `gateways` | senders into a merge, and senders that wait for the sequence number of each message |
 //! | `trips`, `wakeups`, `under_load` | latencies |
 //! | `disturbed` | a stream beside a waiter, idle lanes, or clones |
 //! | `bystander` | what a channel costs a thread that does not use it; Linux only |

@@ -190,7 +190,7 @@ fn the_record_of_the_latencies_has_each_peer_at_each_rate() {
 fn each_target_has_a_row() {
     let table = stdout(&perf(&["targets", "--quick"]));
     let wanted = table.lines().filter(|it| it.contains("too short") && !it.contains("| level"));
-    assert_eq!(wanted.count(), 52, "{table}");
+    assert_eq!(wanted.count(), 56, "{table}");
 }
 
 #[test]

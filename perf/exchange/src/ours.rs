@@ -17,7 +17,7 @@ pub(crate) fn start(folder: &Path) -> Result<Service> {
 
     let (mut reports, mut gateways) = (Vec::new(), Vec::new());
     for _ in 0..GATEWAYS {
-        let ((sender, mut receiver), mut orders) = (engine.channel(), orders.clone());
+        let ((sender, mut receiver), mut orders) = (engine.channel(), orders.new_lane());
         reports.push(sender);
         gateways.push(Gateway {
             send: Box::new(move |order| Ok(orders.send_stamped(order).map(drop)?)),

@@ -44,6 +44,14 @@ impl<B: Bounded> FanIn for B {
     fn channel(&self, load: &Load) -> Result<(Self::Sender, Self::Receiver)> {
         Ok(B::mpsc(load))
     }
+
+    fn new_lane(sender: &Self::Sender) -> Self::Sender {
+        sender.clone()
+    }
+
+    fn share(sender: Self::Sender) -> impl Sender + Clone {
+        sender
+    }
 }
 
 /// Each router has a clone of each channel's sender.

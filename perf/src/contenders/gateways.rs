@@ -1,7 +1,7 @@
-//! Senders that learn the sequence number of each message before their call returns, and what stands in for them.
+//! Senders into a merge, senders that learn the sequence number of each message, and what stands in for them.
 //!
-//! A select has no order, and only sends. [`Variant::Plain`] is mainspring without the order between its channels: the
-//! least that a stamped message could cost.
+//! A select has no order, and one channel has no separate capacities. [`Variant::Plain`] is mainspring with `send` in
+//! place of `send_stamped`: the least that a stamped message could cost.
 
 use std::hint::black_box;
 
@@ -12,16 +12,16 @@ use super::channels::Crossbeam;
 use super::mainspring::Mainspring;
 use super::singles::Inputs;
 use super::tasks::{TaskReceiver, TaskSender, TokioMpsc};
-use super::{Closed, Contender, Receiver, Sender};
+use super::{Closed, Contender, Receiver, Sender, several};
 use crate::failure::{Failure, Result};
 use crate::load::{Load, Variant};
 
 /// How the gateways of mainspring send. A peer has one way.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Way {
-    /// Each channel has one gateway.
+    /// Each channel has one gateway, which calls `send_stamped`.
     Own,
-    /// As `Own`. Each input publishes its progress and tells of its end, as the inputs of a journal do.
+    /// As `Plain`. Each input publishes its progress and tells of its end, as the inputs of a journal do.
     Watched,
     /// As `Own`. Every second channel has plain messages.
     Mixed,
@@ -55,11 +55,13 @@ pub(crate) trait Stamped: Contender {
 
 /// Two channels that one task reads together.
 pub(crate) trait TaskGateways: Contender {
+    /// Gives each of `tasks` gateways a sender to each channel.
     fn task_gateways(
         &self,
         load: &Load,
+        tasks: usize,
         way: Way,
-    ) -> Result<([impl TaskSender + Clone; 2], impl TaskReceiver)>;
+    ) -> Opened<impl TaskSender, impl TaskReceiver>;
 }
 
 /// Gives each gateway the same number of senders.
@@ -69,11 +71,26 @@ fn deal<S>(senders: impl ExactSizeIterator<Item = S>, gateways: usize) -> Vec<Ve
 }
 
 /// A sender of mainspring, and the call by which it sends.
-#[derive(Clone)]
 enum Gateway {
     Plain(mainspring::Sender<u64>),
     Stamping(mainspring::Sender<u64>),
     Shared(SharedSender<u64>),
+}
+
+impl Gateway {
+    /// Returns a further sender of the same kind, to the same channel.
+    fn another(&self) -> Self {
+        match self {
+            Self::Plain(sender) => Self::Plain(sender.new_lane()),
+            Self::Stamping(sender) => Self::Stamping(sender.new_lane()),
+            Self::Shared(sender) => Self::Shared(sender.clone()),
+        }
+    }
+}
+
+/// Gives each gateway a sender to each channel.
+fn to_each_channel(senders: Vec<Gateway>, gateways: usize) -> Vec<Vec<Gateway>> {
+    several(senders, gateways, |senders| senders.iter().map(Gateway::another).collect())
 }
 
 impl Sender for Gateway {
@@ -116,7 +133,7 @@ impl Mainspring {
                     // The input keeps the handle.
                     let progress = receiver.progress();
                     let keep = move |value| (&progress, value).1;
-                    (Gateway::Stamping(sender), receiver.map_then(keep, 0))
+                    (Gateway::Plain(sender), receiver.map_then(keep, 0))
                 }
             }
         };
@@ -138,7 +155,7 @@ impl Gateways for Mainspring {
         let way = if load.variant == Variant::Plain { Way::Plain } else { way };
         let (senders, merge) = self.merged(channels, way)?;
         match way {
-            Way::Shared => Ok((vec![senders; gateways], merge)),
+            Way::Shared => Ok((to_each_channel(senders, gateways), merge)),
             _ => Ok((deal(senders.into_iter(), gateways), merge)),
         }
     }
@@ -149,7 +166,7 @@ impl Stamped for Mainspring {
         let (sender, receiver) = self.0.channel();
         let gateway =
             if load.variant == Variant::Plain { Gateway::Plain } else { Gateway::Stamping };
-        Ok((vec![gateway(sender); senders], receiver))
+        Ok((several(gateway(sender), senders, Gateway::another), receiver))
     }
 }
 
@@ -157,11 +174,11 @@ impl TaskGateways for Mainspring {
     fn task_gateways(
         &self,
         _: &Load,
+        tasks: usize,
         way: Way,
-    ) -> Result<([impl TaskSender + Clone; 2], impl TaskReceiver)> {
+    ) -> Opened<impl TaskSender, impl TaskReceiver> {
         let (senders, merge) = self.merged(2, way)?;
-        let senders = <[_; 2]>::try_from(senders);
-        Ok((senders.map_err(|_| Failure::set_up("a sender is missing"))?, merge))
+        Ok((to_each_channel(senders, tasks), merge))
     }
 }
 
@@ -200,12 +217,62 @@ impl Gateways for Crossbeam {
     }
 }
 
+/// One channel of crossbeam, whose message is an enum with a variant for each of two inputs.
+#[derive(Default)]
+pub(crate) struct OneEnum;
+
+enum Request {
+    Order(u64),
+    Cancel(u64),
+}
+
+pub(crate) struct Requests(crossbeam_channel::Receiver<Request>);
+
+struct Requester {
+    to: crossbeam_channel::Sender<Request>,
+    cancels: bool,
+}
+
+impl Gateways for OneEnum {
+    type Inputs = Requests;
+
+    fn gateways(
+        &self,
+        load: &Load,
+        gateways: usize,
+        channels: usize,
+        _: Way,
+    ) -> Opened<impl Sender, Requests> {
+        let (to, receiver) = crossbeam_channel::bounded(channels * load.capacity);
+        let senders = (0..channels).map(|nth| Requester { to: to.clone(), cancels: nth % 2 == 1 });
+        Ok((deal(senders, gateways), Requests(receiver)))
+    }
+}
+
+impl Sender for Requester {
+    #[inline]
+    fn send(&mut self, value: u64) -> Result<(), Closed> {
+        let request = if self.cancels { Request::Cancel(value) } else { Request::Order(value) };
+        self.to.send(request).map_err(|_| Closed)
+    }
+}
+
+impl Inputs for Requests {
+    fn reader(&mut self) -> impl FnMut() -> Result<u64, Closed> {
+        || match self.0.recv().map_err(|_| Closed)? {
+            Request::Order(value) | Request::Cancel(value) => Ok(value),
+        }
+    }
+}
+
 impl TaskGateways for TokioMpsc {
     fn task_gateways(
         &self,
         load: &Load,
+        tasks: usize,
         _: Way,
-    ) -> Result<([impl TaskSender + Clone; 2], impl TaskReceiver)> {
-        self.merge(load)
+    ) -> Opened<impl TaskSender, impl TaskReceiver> {
+        let (senders, receiver) = self.merge(load)?;
+        Ok((vec![senders.into(); tasks], receiver))
     }
 }

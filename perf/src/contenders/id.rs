@@ -35,13 +35,15 @@ contenders! {
     Thread: mainspring::Mainspring = "mainspring-thread" in "mainspring",
         "mainspring with a dispatcher thread that parks when idle (Drive::Thread, Idle::Park)";
     Plain: mainspring::Mainspring = "mainspring-plain" in "mainspring",
-        "mainspring with send in place of send_stamped, so that its channels have no common order of arrival";
+        "mainspring with send in place of send_stamped";
     Alone: mainspring::Mainspring = "mainspring-alone" in "mainspring",
         "mainspring without the disturbance of the scenario";
     Crossbeam: channels::Crossbeam = "crossbeam-channel" in "crossbeam-channel",
         "crossbeam_channel::bounded, one channel for each receiver";
     Select: gateways::Select = "crossbeam-select" in "crossbeam-channel",
         "several channels of crossbeam_channel, received with a Select";
+    OneEnum: gateways::OneEnum = "crossbeam-enum" in "crossbeam-channel",
+        "one channel of crossbeam_channel, with an enum that has a variant for each input";
     Rtrb: rtrb::Rtrb = "rtrb" in "rtrb",
         "a plain ring with one sender and one receiver; waiting threads spin, then yield";
     Disruptor: disruptor::Disruptor = "disruptor" in "disruptor",

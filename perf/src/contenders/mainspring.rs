@@ -48,6 +48,10 @@ impl FanIn for Mainspring {
         self.0.options().capacity(load.capacity).channel().map_err(Failure::set_up)
     }
 
+    fn new_lane(sender: &Self::Sender) -> Self::Sender {
+        sender.new_lane()
+    }
+
     fn share(sender: Self::Sender) -> impl Sender + Clone {
         sender.into_shared()
     }

@@ -13,7 +13,7 @@ use crate::message::Message;
 
 /// One way to carry messages between tasks.
 pub(crate) trait Tasks: Contender {
-    type Tx<T: Message>: TaskSender<T> + Clone;
+    type Tx<T: Message>: TaskSender<T>;
     type Rx<T: Message>: TaskReceiver<T>;
 
     fn mpsc<T: Message>(&self, load: &Load) -> (Self::Tx<T>, Self::Rx<T>);
@@ -25,13 +25,14 @@ pub(crate) trait Tasks: Contender {
         self.mpsc(load)
     }
 
+    /// Returns a further sender to the same receiver. A peer clones its sender.
+    fn new_lane<T: Message>(sender: &Self::Tx<T>) -> Self::Tx<T>;
+
     /// A channel that all clones of its sender share. Only mainspring has another sender for that.
     fn shared<T: Message>(
         &self,
         load: &Load,
-    ) -> (impl TaskSender<T> + Clone + use<T, Self>, Self::Rx<T>) {
-        self.mpsc(load)
-    }
+    ) -> (impl TaskSender<T> + Clone + use<T, Self>, Self::Rx<T>);
 
     /// A channel for one answer. Contenders without one use tokio's `oneshot`.
     fn reply(&self) -> (impl TaskReply + use<Self>, impl TaskAnswer + use<Self>) {
@@ -77,6 +78,22 @@ macro_rules! ends {
     };
 }
 
+/// Implements `new_lane` and `shared` of [`Tasks`] for a peer, which has one kind of sender.
+macro_rules! by_clones {
+    () => {
+        fn new_lane<T: Message>(sender: &Self::Tx<T>) -> Self::Tx<T> {
+            sender.clone()
+        }
+
+        fn shared<T: Message>(
+            &self,
+            load: &Load,
+        ) -> (impl TaskSender<T> + Clone + use<T>, Self::Rx<T>) {
+            self.mpsc(load)
+        }
+    };
+}
+
 /// Implements [`Tasks`] for a crate whose module has one `Sender`, `Receiver` and constructor.
 macro_rules! peer {
     ($peer:ty, $module:ident::{$bounded:ident, $send:ident, $recv:ident}, $value:expr) => {
@@ -87,6 +104,8 @@ macro_rules! peer {
             fn mpsc<T: Message>(&self, load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
                 $module::$bounded(load.shared_capacity())
             }
+
+            by_clones!();
         }
 
         ends!($module::Sender<T>, Self::$send, $module::Receiver<T>, Self::$recv, $value);
@@ -135,6 +154,8 @@ impl Tasks for Kanal {
     fn mpsc<T: Message>(&self, load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
         kanal::bounded_async(load.shared_capacity())
     }
+
+    by_clones!();
 }
 
 ends!(kanal::AsyncSender<T>, Self::send, kanal::AsyncReceiver<T>, Self::recv, Result::ok);
@@ -146,6 +167,8 @@ impl Tasks for Crossfire {
     fn mpsc<T: Message>(&self, load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
         mpsc::bounded_async(load.shared_capacity())
     }
+
+    by_clones!();
 
     fn spsc<T: Message>(
         &self,
@@ -183,6 +206,10 @@ impl Tasks for Mainspring {
 
     fn mpsc<T: Message>(&self, _: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
         self.0.channel()
+    }
+
+    fn new_lane<T: Message>(sender: &Self::Tx<T>) -> Self::Tx<T> {
+        sender.new_lane()
     }
 
     fn shared<T: Message>(&self, _: &Load) -> (impl TaskSender<T> + Clone + use<T>, Self::Rx<T>) {

@@ -6,19 +6,16 @@ use fanring::mpmc;
 
 use super::channels::{Crossbeam, Fanring, receiver};
 use super::mainspring::Mainspring;
-use super::{Closed, GROUP_SIZE, Many, Receiver, SENDERS, Sender, WorkQueue};
+use super::{Closed, GROUP_SIZE, Many, Receiver, SENDERS, Sender, WorkQueue, several};
 use crate::failure::{Failure, Result};
 use crate::load::Load;
 use crate::message::Message;
 
-fn cloned<S: Clone, R: Clone>((sender, receiver): (S, R)) -> Many<S, R> {
-    Ok((vec![sender; SENDERS], vec![receiver; GROUP_SIZE]))
-}
-
 impl WorkQueue for Mainspring {
     fn work_queue(&self, _: &Load) -> Many<impl Sender, impl Receiver> {
         let (sender, receiver) = self.0.channel();
-        cloned((sender, receiver.into_shared()))
+        let senders = several(sender, SENDERS, mainspring::Sender::new_lane);
+        Ok((senders, vec![receiver.into_shared(); GROUP_SIZE]))
     }
 }
 
@@ -31,7 +28,8 @@ impl Receiver for mainspring::SharedReceiver<u64> {
 
 impl WorkQueue for Crossbeam {
     fn work_queue(&self, load: &Load) -> Many<impl Sender, impl Receiver> {
-        cloned(crossbeam_channel::bounded(load.shared_capacity()))
+        let (sender, receiver) = crossbeam_channel::bounded(load.shared_capacity());
+        Ok((vec![sender; SENDERS], vec![receiver; GROUP_SIZE]))
     }
 }
 

@@ -185,7 +185,7 @@ fn three_members(engine: &Engine, messages: u64) -> Result<()> {
 
 fn two_senders(engine: &Engine) -> ([Sender<u64>; 2], Receiver<u64>) {
     let (sender, receiver) = engine.channel();
-    ([sender.clone(), sender], receiver)
+    ([sender.new_lane(), sender], receiver)
 }
 
 fn shared(engine: &Engine) -> (Sender<u64>, mainspring::SharedReceiver<u64>) {

@@ -1,4 +1,4 @@
-//! A stream beside a disturbance: a thread that waits for the clock, or clones of a sender.
+//! A stream beside a disturbance: a thread that waits for the clock, or short-lived senders.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -65,7 +65,7 @@ pub(super) fn visits<C: FanIn>(load: &Load) -> Result<f64> {
     visit(&C::open(load)?, load, Clones::Lanes, |visits| visits >= load.messages)
 }
 
-/// Measures the time for one *visit*: a sender is cloned, sends one message, and is dropped.
+/// Measures the time for one *visit*: a further sender is made, sends one message, and is dropped.
 ///
 /// The thread yields every few microseconds. Otherwise, the figures on two cores would depend on the system's time
 /// slices.
@@ -82,12 +82,12 @@ fn visit<C: FanIn>(
     let (mut spent, mut visits) = (Duration::ZERO, 0);
     loop {
         let (sender, mut receiver) = contender.channel(&load.with_capacity(2 * VISITS as usize))?;
-        let shared = C::share(sender.clone());
+        let shared = C::share(C::new_lane(&sender));
         for _ in 0..TURNS_PER_RECEIVER {
             let began = Instant::now();
             for _ in 0..VISITS {
                 match clones {
-                    Clones::Lanes => sender.clone().send(flow::WARM_UP)?,
+                    Clones::Lanes => C::new_lane(&sender).send(flow::WARM_UP)?,
                     Clones::Shared => shared.clone().send(flow::WARM_UP)?,
                 }
             }

@@ -1,4 +1,4 @@
-//! Streams in which each message takes its sequence number alone, because its sender waits for it: `send_stamped`.
+//! Streams in which each message takes its sequence number alone: it goes into a merge, or by `send_stamped`.
 //!
 //! ```text
 //!   G ─┬▶ c ─┬▶ R      a gateway sends on its channels in turn, and one reader merges the channels of all gateways
@@ -26,7 +26,7 @@ pub(super) enum Reading {
     Batches = BATCH_RECEIVED as isize,
 }
 
-/// With one gateway and two channels, this is the README's program.
+/// With one gateway, two channels and plain messages, this is the README's program.
 pub(super) fn gateways<C: Gateways>(
     load: &Load,
     gateways: usize,
@@ -68,8 +68,8 @@ pub(super) fn gateways<C: Gateways>(
 pub(super) fn gateway_tasks<C: TaskGateways>(load: &Load, way: Way) -> Result<f64> {
     let contender = C::open(load)?;
     let lanes = if way == Way::Shared { 1 } else { TASKS };
-    let (senders, receiver) = contender.task_gateways(&load.with_senders(lanes), way)?;
-    let senders = vec![InTurn::new(senders.into()); TASKS];
+    let (senders, receiver) = contender.task_gateways(&load.with_senders(lanes), TASKS, way)?;
+    let senders = senders.into_iter().map(InTurn::new).collect();
     tasks::streams(vec![(senders, receiver)], load, RuntimeKind::TwoWorkers)
 }
 

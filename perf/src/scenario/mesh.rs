@@ -21,13 +21,14 @@ const HOPS: u64 = u32::MAX as u64;
 pub(super) fn mesh<C: Tasks>(load: &Load, clones: Clones) -> Result<f64> {
     let contender = C::open(load)?;
     match clones {
-        Clones::Lanes => run(|| contender.mpsc(load), load),
-        Clones::Shared => run(|| contender.shared(load), load),
+        Clones::Lanes => run(|| contender.mpsc(load), C::new_lane, load),
+        Clones::Shared => run(|| contender.shared(load), Clone::clone, load),
     }
 }
 
-fn run<S: TaskSender + Clone, R: TaskReceiver>(
+fn run<S: TaskSender, R: TaskReceiver>(
     channel: impl Fn() -> (S, R),
+    another: impl Fn(&S) -> S,
     load: &Load,
 ) -> Result<f64> {
     let hops = load.messages_each(GRAPHS).min(HOPS);
@@ -36,7 +37,8 @@ fn run<S: TaskSender + Clone, R: TaskReceiver>(
         let token = (graph as u64) << 32 | hops;
         let (senders, receivers): (Vec<_>, Vec<_>) = (0..TASKS).map(|_| channel()).unzip();
         for (at, (receiver, expected)) in receivers.into_iter().zip(plan(token)).enumerate() {
-            spawn(&mut tasks, at, senders.clone(), receiver, (at == 0).then_some(token), expected);
+            let own = senders.iter().map(&another).collect();
+            spawn(&mut tasks, at, own, receiver, (at == 0).then_some(token), expected);
         }
     }
     let (took, _) = tasks.join(load.timeout())?;

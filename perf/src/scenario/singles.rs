@@ -9,7 +9,7 @@ use super::{Load, flow, trips};
 use crate::contenders::gateways::{Gateways, Way};
 use crate::contenders::singles::{Chain, Inputs, Members, OpenGroup, Watched};
 use crate::contenders::tasks::TaskSender;
-use crate::contenders::{Closed, FanIn, Pair, Polled, Receiver, Sender};
+use crate::contenders::{Closed, FanIn, Pair, Polled, Receiver, Sender, several};
 use crate::failure::{Failure, Result, check};
 use crate::message::{Expected, values};
 use crate::thread_group::{StartBarrier, ThreadGroup, TimedResult};
@@ -21,7 +21,7 @@ const WARM_UPS: u64 = 64;
 pub(super) fn two_senders<C: FanIn>(load: &Load) -> Result<f64> {
     let contender = C::open(load)?;
     let (sender, mut receiver) = contender.channel(load)?;
-    let mut senders = InTurn::new(vec![sender; 2]);
+    let mut senders = InTurn::new(several(sender, 2, C::new_lane));
     on_one_thread(load, move |run| {
         run.measure(|message| {
             senders.send(message)?;
@@ -128,7 +128,6 @@ impl Sender for NoAnswer {
 }
 
 /// Senders that send one message each, in turn.
-#[derive(Clone)]
 pub(super) struct InTurn<S> {
     senders: Vec<S>,
     /// The index of the sender of the next message.

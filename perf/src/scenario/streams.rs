@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use super::singles::on_one_thread;
 use super::{Load, flow};
-use crate::contenders::{Clones, FanIn, Pair, Receiver, Router, Routers, Sender};
+use crate::contenders::{Clones, FanIn, Pair, Receiver, Router, Routers, Sender, several};
 use crate::failure::Result;
 use crate::message::{Expected, values};
 use crate::thread_group::ThreadGroup;
@@ -36,7 +36,7 @@ pub(super) fn many_to_one<C: FanIn>(load: &Load, senders: usize, clones: Clones)
     let contender = C::open(load)?;
     let (sender, receiver) = contender.channel(&load.with_senders(clones.lanes(senders)))?;
     match clones {
-        Clones::Lanes => flow::stream(vec![sender; senders], receiver, load),
+        Clones::Lanes => flow::stream(several(sender, senders, C::new_lane), receiver, load),
         Clones::Shared => flow::stream(vec![C::share(sender); senders], receiver, load),
     }
 }

@@ -19,7 +19,7 @@ use super::singles::{
     two_senders,
 };
 use super::streams::{many_to_one, pairs, random, same_thread};
-use super::tasks::{ask, funnels, request_reply, task_stream};
+use super::tasks::{ask, funnels, request_reply, shared_tasks, task_stream};
 use super::trips::ping_pong;
 use super::under_load::under_load;
 use super::wakeups::{busy_receiver, idle_wakeup, ping_pong_parked};
@@ -111,15 +111,16 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(polled_stages(3): Crossbeam)),
     threads("stage-trip", 40_000, "a round trip through a stage on another thread", runs!(stage_trip(): Crossbeam)),
 
-    // Senders that wait for their sequence numbers.
-    threads("hello", 200_000, "the README's program as a stream; the peer has no order",
-        runs!(gateways(1, 2, Way::Own, Singles): Select)),
-    threads("hello-batches", 200_000, "read in batches", runs!(gateways(1, 2, Way::Own, Batches): Select)),
+    // Senders into a merge, and senders that wait for their sequence numbers.
+    threads("hello", 200_000, "the README's program as a stream, by `send`; a `Select` has no order",
+        runs!(gateways(1, 2, Way::Plain, Singles): Select OneEnum)),
+    threads("hello-batches", 200_000, "read in batches", runs!(gateways(1, 2, Way::Plain, Batches): Select)),
     threads("hello-watched", 200_000, "with a progress for each input, as in a journal",
         runs!(gateways(1, 2, Way::Watched, Singles): Select)),
-    threads("hello-mixed", 200_000, "with plain messages on one channel",
+    threads("hello-stamped", 200_000, "by `send_stamped`", runs!(gateways(1, 2, Way::Own, Singles): Select)),
+    threads("hello-mixed", 200_000, "by `send_stamped` on one channel, and `send` on the other",
         runs!(gateways(1, 2, Way::Mixed, Singles): Select)),
-    threads("hello-shared", 200_000, "with `SharedSender`s; the peer counts under a mutex",
+    threads("hello-shared", 200_000, "by `send_stamped` of `SharedSender`s; the peer counts under a mutex",
         runs!(gateways(1, 2, Way::Shared, Singles): MutexCrossbeam)),
     threads("gateways-shared", 200_000, "two threads stamp by `SharedSender`s",
         runs!(gateways(2, 2, Way::Shared, Singles): MutexCrossbeam)),
@@ -149,11 +150,11 @@ pub(crate) static ALL: &[Scenario] = &[
     threads("bystander", 500, "the time that a pinned thread loses for each message to a sleeping receiver",
         runs!(bystander():)),
     threads("beside-clock", 2_000_000, "a stream, while a thread waits for the clock", runs!(beside_clock(): Alone)),
-    threads("churn", 2_000_000, "clone, send and drop a `Sender`, beside a stream",
+    threads("churn", 2_000_000, "`new_lane`, send and drop a `Sender`, beside a stream",
         runs!(churn(Lanes): Crossbeam Crossfire CrossfireSpin Rapidfire)),
     threads("churn-shared", 2_000_000, "clone, send and drop a `SharedSender`, beside a stream",
         runs!(churn(Shared): Crossbeam Crossfire CrossfireSpin Rapidfire)),
-    alone("visits", 64_000, "clone, send and drop a `Sender`", runs!(visits(): Crossbeam)),
+    alone("visits", 64_000, "`new_lane`, send and drop a `Sender`", runs!(visits(): Crossbeam)),
 
     // Tasks on two workers of tokio, or on one thread.
     threads("async-one-to-one", 1_000_000, "one task sends to another, on two workers of tokio",
@@ -172,6 +173,10 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(funnels(Lanes): TokioMpsc Tachyonix)),
     threads("funnels-shared", 500_000, "the ten tasks share a `SharedSender`, and its 16 slots",
         runs!(funnels(Shared): TokioMpsc Kanal)),
+    threads("shared-tasks-16", 200_000, "100 tasks share a `SharedSender` with so many slots",
+        runs!(shared_tasks(16): TokioMpsc)),
+    threads("shared-tasks-64", 200_000, "100 tasks share a `SharedSender` with so many slots",
+        runs!(shared_tasks(64): TokioMpsc)),
     threads("mesh", 300_000, "a token hops between 13 tasks, in 20 graphs", runs!(mesh(Lanes): TokioMpsc Tachyonix)),
     threads("mesh-shared", 300_000, "with a `SharedSender` to each task", runs!(mesh(Shared): TokioMpsc)),
     threads("merge-tasks", 100_000, "20 tasks each ask an actor that reads two channels",

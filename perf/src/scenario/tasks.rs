@@ -7,8 +7,8 @@ use std::time::Instant;
 
 use super::trips::{self, Times};
 use super::{Load, flow, per};
-use crate::contenders::Clones;
 use crate::contenders::tasks::{TaskAnswer, TaskReceiver, TaskReply, TaskSender, Tasks};
+use crate::contenders::{Clones, several};
 use crate::failure::{Result, check};
 use crate::message::{Expected, values};
 use crate::task_group::{RuntimeKind, TaskGroup};
@@ -22,20 +22,29 @@ pub(super) fn task_stream<C: Tasks>(load: &Load, senders: usize, on: RuntimeKind
         return streams(vec![(vec![sender], receiver)], load, on);
     }
     let (sender, receiver) = contender.mpsc(&load.with_senders(senders));
-    streams(vec![(vec![sender; senders], receiver)], load, on)
+    streams(vec![(several(sender, senders, C::new_lane), receiver)], load, on)
+}
+
+/// A hundred tasks share one queue of so many slots, so most of them wait for a slot.
+pub(super) fn shared_tasks<C: Tasks>(load: &Load, slots: usize) -> Result<f64> {
+    let load = &load.with_capacity(slots);
+    let contender = C::open(load)?;
+    let (sender, receiver) = contender.shared(load);
+    streams(vec![(vec![sender; 100], receiver)], load, RuntimeKind::TwoWorkers)
 }
 
 /// Fifty receivers with ten senders each.
 pub(super) fn funnels<C: Tasks>(load: &Load, clones: Clones) -> Result<f64> {
-    fn funnels_of<S: Clone, R>(channel: impl Fn() -> (S, R)) -> Vec<(Vec<S>, R)> {
-        (0..50).map(|_| channel()).map(|(sender, receiver)| (vec![sender; 10], receiver)).collect()
+    fn funnels_of<S, R>(channel: impl Fn() -> (S, R), another: fn(&S) -> S) -> Vec<(Vec<S>, R)> {
+        let funnel = |(sender, receiver)| (several(sender, 10, another), receiver);
+        (0..50).map(|_| channel()).map(funnel).collect()
     }
 
     let load = &load.with_capacity(16).with_senders(clones.lanes(10));
     let (contender, on) = (C::open(load)?, RuntimeKind::TwoWorkers);
     match clones {
-        Clones::Lanes => streams(funnels_of(|| contender.mpsc(load)), load, on),
-        Clones::Shared => streams(funnels_of(|| contender.shared(load)), load, on),
+        Clones::Lanes => streams(funnels_of(|| contender.mpsc(load), C::new_lane), load, on),
+        Clones::Shared => streams(funnels_of(|| contender.shared(load), Clone::clone), load, on),
     }
 }
 
