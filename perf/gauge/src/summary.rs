@@ -27,7 +27,7 @@ pub const HEADLINE: Summary = &[
     ("chat-server", row(FEED_DELAY,            "tokio",            "a feed to 1,000 TCP clients, median delay")),
     ("engine",      row("`mesh`",              "tokio-mpsc",       "actors pass single messages")),
     ("ordered",     row("`polled-broadcast`",  "tokio",            "single messages to three receivers")),
-    ("engine",      row("`churn`",             CROSSBEAM,          "a clone of a `Sender` for each message")),
+    ("engine",      row("`churn-shared`",      CROSSBEAM,          "a clone of a `SharedSender` for each message")),
 ];
 
 const FEED_DELAY: &str = "1000 clients, median delay, ms";
@@ -41,7 +41,7 @@ pub const HANDLES: Summary = &[
     ("engine", row("`funnels-shared`",     "tokio-mpsc", "ten tasks stream to one: `SharedSender`")),
     ("engine", row("`mesh`",               "tokio-mpsc", "actors send single messages: `Sender`")),
     ("engine", row("`mesh-shared`",        "tokio-mpsc", "actors send single messages: `SharedSender`")),
-    ("engine", row("`churn`",              CROSSBEAM,    "a clone for each message: `Sender`")),
+    ("engine", row("`churn`",              CROSSBEAM,    "a new lane for each message: `Sender`")),
     ("engine", row("`churn-shared`",       CROSSBEAM,    "a clone for each message: `SharedSender`")),
 ];
 
