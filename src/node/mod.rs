@@ -59,8 +59,9 @@ pub use stats::{NodeStats, PeerStats, PoolStats, SubscriberStats, TopicStats, Wo
 #[doc(hidden)] // for tests
 pub use topic::dry_run;
 pub use topic::{
-    Ask, AskError, Delivery, Gap, Publisher, ReachedError, Received, ServeOptions, Service, Slow,
-    SubscribeOptions, Subscriber, Topic, TopicError, TopicOptions, Undeliverable, Undelivered,
+    Ask, AskError, Delivery, Gap, Publisher, ReachedError, Received, ServeOptions, Service,
+    SharedPublisher, Slow, SubscribeOptions, Subscriber, Topic, TopicError, TopicOptions,
+    Undeliverable, Undelivered,
 };
 
 pub use crate::sync::Waiting;

@@ -8,6 +8,7 @@ use std::task::{Context, Waker};
 use mainspring::{Broadcaster, Engine, Group, Merge, Receiver, Sender, parts};
 
 use super::{asked_by, kept_by};
+use crate::lanes::lanes;
 
 /// What the manual gives for one run in an overflow queue.
 const RUN_BYTES: usize = 32;
@@ -120,7 +121,7 @@ fn a_stuck_skipping_member_takes_no_more_after_a_sender_has_left() {
 #[test]
 fn a_prefaulted_sender_allocates_nothing_for_its_first_messages() {
     let (tx, mut rx) = Engine::new().options::<u8>().prefault().channel().unwrap();
-    let mut senders = [tx.clone(), tx];
+    let mut senders = [tx.new_lane(), tx];
     let asked = asked_by(|| {
         senders.iter_mut().for_each(|tx| tx.send(0).unwrap());
         senders.iter_mut().for_each(|tx| _ = tx.send_stamped(0).unwrap());
@@ -256,7 +257,7 @@ fn memory_returns_after_ends_are_dropped() {
         }
     });
     let of_senders = kept_by(|| {
-        let mut senders = vec![first.clone(); COUNT];
+        let mut senders = lanes![first.new_lane(); COUNT];
         senders.iter_mut().for_each(|tx| tx.send(0).unwrap());
         drop(senders);
         assert_eq!(read_all(&mut rx), COUNT);
@@ -368,7 +369,7 @@ fn a_lane_that_stamps_now_and_then_takes_no_memory_for_that() {
 #[test]
 fn a_prefaulted_lane_opens_and_fills_without_an_allocation() {
     let (tx, mut rx) = Engine::new().options::<u8>().prefault().channel().unwrap();
-    let mut senders = [tx.clone(), tx];
+    let mut senders = [tx.new_lane(), tx];
     let asked = asked_by(|| {
         for tx in &mut senders {
             (0..1024).for_each(|_| _ = tx.send_stamped(0).unwrap());
@@ -471,7 +472,7 @@ fn a_short_lived_sender_takes_no_memory_for_the_senders_that_have_yet_to_send() 
     let bytes_among = |waiting| {
         let (mut tx, mut rx) = Engine::new().channel();
         tx.send(0).unwrap();
-        let mut senders: Vec<_> = (0..waiting).map(|_| tx.clone()).collect();
+        let mut senders: Vec<_> = (0..waiting).map(|_| tx.new_lane()).collect();
         let mut send_results = || {
             senders.drain(senders.len() - 20..).rev().for_each(|mut sender| {
                 sender.send(1).unwrap();

@@ -14,6 +14,7 @@ use mainspring::parts::WithInbox;
 use mainspring::{Arena, Engine, Event, Frame, Merge, Receiver, Sender, TryRecvError, parts};
 
 use super::asked_by;
+use crate::lanes::lanes;
 
 const COUNT: usize = 30_000;
 
@@ -146,7 +147,7 @@ fn frames_pass_between_two_threads() {
 fn a_polling_loop_reads_many_senders_beside_other_channels() {
     let engine = Engine::new();
     let (tx, mut rx) = engine.options::<usize>().capacity(256).spin().channel().unwrap();
-    let mut senders = Vec::from_iter((0..20).map(|_| tx.clone()));
+    let mut senders = Vec::from_iter((0..20).map(|_| tx.new_lane()));
     let _others = Vec::from_iter((0..20).map(|_| engine.channel::<u8>()));
     (0..1_000).for_each(|_| parts::sweep(&engine));
 
@@ -225,7 +226,7 @@ fn a_merge_reads_a_plain_channel_with_many_lanes_and_a_small_inbox() {
     let engine = Engine::new();
     let (_tx, first) = spinning(&engine);
     let (tx, second) = engine.options::<usize>().inbox(2).channel().unwrap();
-    let mut senders = vec![tx; 20];
+    let mut senders = lanes![tx; 20];
     let mut book = Merge::new([first, second]).unwrap();
     senders.iter_mut().for_each(|tx| _ = tx.send_batch(0..1_000).unwrap());
     let receiver =

@@ -7,7 +7,6 @@
 #![expect(unsafe_code, reason = "an allocator is unsafe to implement")]
 
 mod backlogs;
-mod clones;
 mod cluster;
 mod events;
 mod frames;
@@ -15,6 +14,8 @@ mod frames;
 mod hot;
 #[cfg(all(feature = "journal", unix))]
 mod journal;
+#[path = "../support/lanes.rs"]
+mod lanes;
 #[cfg(feature = "net")]
 mod node;
 #[cfg(feature = "object")]
@@ -326,7 +327,7 @@ fn a_lane_takes_its_memory_with_its_first_message() {
         let (tx, rx) = engine.options::<Message>().capacity(slots).channel().unwrap();
         let mut out = engine.outbox();
         let to = out.add(&rx.address()).unwrap();
-        ends = Some((tx.clone(), tx, rx, out, to));
+        ends = Some((tx.new_lane(), tx, rx, out, to));
     });
     assert!(bytes < 100_000, "{bytes} bytes before anything was sent");
     let (mut tx, _silent, mut rx, mut out, to) = ends.unwrap();

@@ -80,7 +80,7 @@ fn blocks_pass_between_the_pieces_of_a_snapshot_also_over_a_restart_of_the_mirro
     };
     // No event tells that the writer's thread waits for the lock, so the test tries until a block has passed.
     let passed = (0..10_000).find_map(|_| {
-        let (first, mut sender) = (world.lock().last() + 1, sender.clone());
+        let (first, mut sender) = (world.lock().last() + 1, sender.new_lane());
         let last = journal.last();
         let mut route = a.route.state.lock();
         let send = move || {

@@ -179,7 +179,7 @@ fn a_stuck_thread_keeps_one_message_and_not_the_queue() {
         let (kept, (results, mut handled)) = (Kept::new(rx).dead_letters(aside), engine.channel());
         let stuck = gate.clone();
         let child = Child::thread("reader", move |cx| {
-            let mut results = results.clone();
+            let mut results = results.new_lane();
             cx.owns(&results).unwrap();
             kept.serve(&cx, |_, &message| {
                 (0..2).filter(|_| message == 0).for_each(|_| _ = stuck.wait());

@@ -78,7 +78,7 @@ fn neither_leaked_senders_nor_a_backlog_delay_the_end() {
 fn clones_and_disowned_senders_are_not_fenced() {
     let (device, (mut owned, _rx)) = (Device::new(), Engine::new().channel());
     device.owns(&owned).unwrap();
-    let (mut clone, mut handed_on) = (owned.clone(), owned.clone());
+    let (mut clone, mut handed_on) = (owned.new_lane(), owned.new_lane());
     device.owns(&handed_on).unwrap();
     device.owns(&handed_on).unwrap();
     assert_eq!([&handed_on, &handed_on, &clone].map(|it| device.disown(it)), [true, false, false]);

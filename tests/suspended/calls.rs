@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use mainspring::parts::{has_taken_over, is_open, open_with_next_call};
+use mainspring::parts::{is_open, open_with_next_call};
 use mainspring::{Engine, Progress, Sender, Seq};
 
 use crate::scene::{CAPACITY, Message};
@@ -30,7 +30,7 @@ pub(crate) const TIMED: &str = "with timestamps";
 
 pub(crate) const CALLS: &[Named] = &[
     ("send", |ends| of_sender(ends.tx, |tx| tx.send(OWN))),
-    ("the first send of a clone", |ends| of_clone(ends.tx, |tx| tx.send(OWN))),
+    ("the first send of a new lane", |ends| of_new_lane(ends.tx, |tx| tx.send(OWN))),
     ("try_send", |ends| of_sender(ends.tx, |tx| tx.try_send(OWN))),
     ("send_batch", |ends| of_sender(ends.tx, |tx| tx.send_batch([OWN, OWN]))),
     ("send_async", |ends| of_sender(ends.tx, |tx| poll_once(tx.send_async(OWN)))),
@@ -57,7 +57,9 @@ pub(crate) const CALLS: &[Named] = &[
     ("a stamp of a SharedSender", |ends| {
         of_sender(opened(ends.tx).into_shared(), |tx| tx.send_stamped(OWN))
     }),
-    ("the first send_stamped of a clone", |ends| of_clone(ends.tx, |tx| tx.send_stamped(OWN))),
+    ("the first send_stamped of a new lane", |ends| {
+        of_new_lane(ends.tx, |tx| tx.send_stamped(OWN))
+    }),
     ("send_stamped_async", |ends| of_sender(ends.tx, |tx| poll_once(tx.send_stamped_async(OWN)))),
     ("stamped", |ends| of_sender(with_message(ends.tx), Sender::stamped)),
     ("send beside a waiter for the clock", send_beside_waiter),
@@ -80,9 +82,9 @@ pub(crate) const CALLS: &[Named] = &[
     ("SharedSender::send_batch", |ends| {
         of_sender(ends.tx.into_shared(), |tx| tx.send_batch([OWN, OWN]).is_ok())
     }),
-    ("clone and drop", |ends| of_sender(ends.tx, |tx| tx.clone())),
-    ("a takeover, its send and its drop", |ends| {
-        of_sender(with_spare(ends.tx), |tx| tx.clone().send(OWN))
+    ("new_lane and drop", |ends| of_sender(ends.tx, |tx| tx.new_lane())),
+    ("new_lane behind a message, its send and its drop", |ends| {
+        of_sender(with_message(ends.tx), |tx| tx.new_lane().send(OWN))
     }),
     ("drop", |ends| of_sender(Some(with_message(ends.tx)), Option::take)),
     ("stats", |ends| beside_message(ends, |ends| ends.engine.stats())),
@@ -99,8 +101,8 @@ fn of_sender<S: Send + 'static, R: 'static>(mut sender: S, call: fn(&mut S) -> R
     Box::new(move || drop(call(&mut sender)))
 }
 
-fn of_clone<R: 'static>(sender: Sender<Message>, call: fn(&mut Sender<Message>) -> R) -> Call {
-    let mut both = [sender.clone(), sender];
+fn of_new_lane<R: 'static>(sender: Sender<Message>, call: fn(&mut Sender<Message>) -> R) -> Call {
+    let mut both = [sender.new_lane(), sender];
     Box::new(move || drop(call(&mut both[0])))
 }
 
@@ -118,13 +120,6 @@ fn opened(mut tx: Sender<Message>) -> Sender<Message> {
     while !is_open(&tx) {
         open_with_next_call(&mut tx);
         tx.send_stamped(OWN).unwrap();
-    }
-    tx
-}
-
-fn with_spare(tx: Sender<Message>) -> Sender<Message> {
-    while !has_taken_over(&tx.clone()) {
-        tx.clone().send(OWN).unwrap();
     }
     tx
 }

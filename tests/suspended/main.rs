@@ -18,6 +18,8 @@ mod calls;
 mod cost;
 #[path = "../support/effort.rs"]
 mod effort;
+#[path = "../support/lanes.rs"]
+mod lanes;
 mod races;
 mod scene;
 #[path = "../support/skipped.rs"]

@@ -47,7 +47,7 @@ pub(crate) fn try_once(&(name, prepare): &Named, receiving: Receiving, place: Pl
     let engine = Engine::builder().capacity(CAPACITY).timestamps(name.contains(TIMED));
     let engine = engine.build().unwrap();
     let ((mut tx, mut rx), (closing, closing_rx)) = (engine.channel(), engine.channel());
-    let (mut known, new, progress) = (tx.clone(), tx.clone(), rx.progress());
+    let (mut known, new, progress) = (tx.new_lane(), tx.new_lane(), rx.progress());
     let ((report, reports), (resume, resumed)) = (mpsc::channel(), mpsc::channel());
     let expect = |what: &str| {
         reports.recv_timeout(PATIENCE).unwrap_or_else(|_| {

@@ -15,7 +15,7 @@ use std::error::Error;
 use std::io::{self, Write};
 use std::thread::{self, JoinHandle};
 
-use mainspring::{AnswerError, Engine, Reply, Sender, Seq};
+use mainspring::{AnswerError, Engine, Reply, Seq, SharedSender};
 
 /// A request to the owner of the map.
 pub(crate) enum Request {
@@ -24,11 +24,11 @@ pub(crate) enum Request {
     Sum(Reply<u64>),
 }
 
-/// Sends requests to the owner of the map. Each clone has a sender of its own.
+/// Sends requests to the owner of the map. The clones share one lane.
 #[derive(Clone)]
 pub(crate) struct Map {
     engine: Engine,
-    requests: Sender<Request>,
+    requests: SharedSender<Request>,
 }
 
 impl Map {
@@ -47,12 +47,12 @@ impl Map {
             }
             map
         });
-        (Self { engine: engine.clone(), requests }, owner)
+        (Self { engine: engine.clone(), requests: requests.into_shared() }, owner)
     }
 
     /// Sends a request, and waits for the answer.
     pub(crate) fn ask<R: Send + 'static>(
-        &mut self,
+        &self,
         request: impl FnOnce(Reply<R>) -> Request,
     ) -> Result<(Seq, R), AnswerError> {
         let (reply, mut answer) = self.engine.reply();
@@ -63,10 +63,10 @@ impl Map {
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let (mut map, owner) = Map::start(&Engine::new());
+    let (map, owner) = Map::start(&Engine::new());
     let clients: Vec<_> = (0..4)
         .map(|client| {
-            let mut map = map.clone();
+            let map = map.clone();
             thread::spawn(move || map.ask(|reply| Request::Put(format!("{client}"), client, reply)))
         })
         .collect();

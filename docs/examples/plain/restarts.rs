@@ -98,8 +98,8 @@ fn station(
     let kept = Kept::new(jobs).redeliver(2).dead_letters(set_aside);
     let jobs = kept.clone();
     let worker = match is_task {
-        true => Child::task(name, move |cx| task_worker(cx, jobs.clone(), results.clone())),
-        false => Child::thread(name, move |cx| thread_worker(&cx, &jobs, results.clone())),
+        true => Child::task(name, move |cx| task_worker(cx, jobs.clone(), results.new_lane())),
+        false => Child::thread(name, move |cx| thread_worker(&cx, &jobs, results.new_lane())),
     };
     let auditor = thread::spawn(move || Audit::of(finished.messages().map(|(_, job)| job)));
     Ok((feed, worker, Station { kept, dead_letters, auditor }))

@@ -5,7 +5,7 @@
 //! that a pass has resolved by [`DONE_LINK`].
 
 use super::mark::Mark;
-use crate::sync::atomic::AtomicBool;
+use crate::sync::atomic::AtomicU8;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 
 /// The link for the marks that wait for a sequence number.
@@ -69,12 +69,28 @@ impl<const LINK: usize> Drop for Chain<LINK> {
     }
 }
 
+/// In `pending`: there are marks, or a pass is assigning the numbers of those that it has taken. Written under the lock.
+const MARKS: u8 = 1;
+/// In `pending`: a send has left its place since a pass has last begun to take the places.
+const PLACES: u8 = 2;
+/// In `pending`: a pass is assigning the numbers of places.
+const TAKEN_PLACES: u8 = 4;
+
+/// What has to get its number before each message that was published since.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pending {
+    Nothing,
+    Places,
+    /// Marks, and perhaps places, too.
+    Marks,
+}
+
 /// Marks that were submitted and have no sequence number yet. Any thread may submit one.
 #[derive(Default)]
 #[repr(C)]
 pub(crate) struct PendingMarks {
-    /// Whether there are any, or a pass is assigning the numbers of those that it has taken. Written under the lock.
-    has_any: AtomicBool,
+    /// Also says whether there are places (`driver/places.rs`), so that a claim asks for both with one load.
+    pending: AtomicU8,
     queue: Mutex<PendingQueue>,
 }
 
@@ -101,20 +117,55 @@ impl PendingMarks {
         queue.marks.push(mark.clone());
         queue.len += 1;
         let withdrawn = queue.sweep();
-        // Relaxed: see `has_pending`.
-        self.has_any.store(true, Relaxed);
+        // Relaxed: see `pending`.
+        self.pending.fetch_or(MARKS, Relaxed);
         drop(queue);
         // After the lock: a mark may be the last owner of a waker, and dropping that runs user code.
         drop(withdrawn);
         true
     }
 
-    /// Whether a mark has no number yet that was submitted before something that the caller has seen.
+    /// Whether a mark or a place has no number yet that was submitted before something that the caller has seen.
     #[inline]
     pub(crate) fn has_pending(&self) -> bool {
+        self.pending() != Pending::Nothing
+    }
+
+    /// Returns which of the two [are pending](Self::has_pending).
+    #[inline]
+    pub(crate) fn pending(&self) -> Pending {
         // A caller that relies on seeing a mark has synchronised with the thread that submitted it, by what that thread
-        // published later, or by its request for a pass. Acquire: pairs with `finish_assigning`.
-        self.has_any.load(ord!("marks.pending.read", Acquire))
+        // published later, or by its request for a pass. Acquire: pairs with `clear`.
+        match self.pending.load(ord!("marks.pending.read", Acquire)) {
+            0 => Pending::Nothing,
+            word if word & MARKS == 0 => Pending::Places,
+            _ => Pending::Marks,
+        }
+    }
+
+    fn clear(&self, flag: u8) {
+        // Release: pairs with `pending`, whose caller finds the numbers, and claims higher ones.
+        self.pending.fetch_and(!flag, ord!("marks.pending.clear", Release));
+    }
+
+    /// Notes that the shard's list of places has a new one.
+    pub(crate) fn note_place(&self) {
+        // Release: pairs with `begin_places`.
+        self.pending.fetch_or(PLACES, ord!("places.note", Release));
+    }
+
+    /// True if there are places. Then the holder of the shard takes them, and calls [`finish_places`](Self::finish_places)
+    /// when they have their numbers.
+    pub(crate) fn begin_places(&self) -> bool {
+        let begin = |word| (word & PLACES != 0).then_some(word ^ (PLACES | TAKEN_PLACES));
+        // Acquire: pairs with `note_place`, so the list has each place whose flag this clears. Relaxed on failure:
+        // nothing is read.
+        self.pending.fetch_update(ord!("places.begin", Acquire), Relaxed, begin).is_ok()
+    }
+
+    /// The places that were taken have their numbers.
+    pub(crate) fn finish_places(&self) {
+        self.clear(TAKEN_PLACES);
     }
 
     /// Takes all marks. [`finish_assigning`](Self::finish_assigning) has to follow.
@@ -125,8 +176,9 @@ impl PendingMarks {
     /// The marks that were taken have their numbers.
     pub(crate) fn finish_assigning(&self) {
         let queue = self.queue.lock();
-        // Release: pairs with `has_pending`, whose caller finds the numbers, and claims higher ones.
-        self.has_any.store(!queue.marks.is_empty(), ord!("marks.pending.clear", Release));
+        if queue.marks.is_empty() {
+            self.clear(MARKS);
+        }
     }
 
     /// Moves the marks of another shard here, and closes its queue. Calls `retire` before a mark can be added.
@@ -137,8 +189,8 @@ impl PendingMarks {
         while let Some(mark) = marks.pop() {
             queue.marks.push(mark);
             queue.len += 1;
-            // Relaxed: see `has_pending`.
-            self.has_any.store(true, Relaxed);
+            // Relaxed: see `pending`.
+            self.pending.fetch_or(MARKS, Relaxed);
         }
         retire();
     }

@@ -14,14 +14,10 @@ pub(super) struct Broadcast {
     last_run: Option<u64>,
 }
 
-/// Returns the change by which a broadcaster joins. If it was a sender before, `predecessor` is the sender's lane.
-pub(crate) fn add(
-    lane: Arc<LaneState>,
-    predecessor: Option<Arc<LaneState>>,
-    group: GroupLane,
-) -> Change {
+/// Returns the change by which a broadcaster joins.
+pub(crate) fn add(lane: Arc<LaneState>, group: GroupLane) -> Change {
     call(Some(lane.clone()), None, move |dispatcher| {
-        let id = dispatcher.add_branch(lane, Box::new(Broadcast::new(group)), predecessor);
+        let id = dispatcher.add_branch(lane, Box::new(Broadcast::new(group)));
         // A member that had joined when a message was sent gets that message.
         dispatcher.follow_changes(id);
         dispatcher.list_for_sweeper(id);

@@ -11,16 +11,17 @@
 //!
 //! The marks come in between, since a mark that was submitted before one of the older messages has to get a lower
 //! number. A pass finishes its open changes in the order in which they were submitted. `branches/members.rs` has
-//! memberships begin and end in this way.
+//! memberships begin and end in this way, and the places of sends (`driver/places.rs`) get their numbers so.
 
 use super::Dispatcher;
 use crate::engine::board::{Apply, Sent};
-use crate::engine::lane::LaneState;
+use crate::engine::wait::Taken;
+use crate::sync::Arc;
 
 /// A change that waits until the messages before it have their numbers.
-pub(super) struct OpenChange {
-    sent: Vec<Sent>,
-    finish: Apply<Dispatcher>,
+pub(super) enum OpenChange {
+    Call { sent: Vec<Sent>, finish: Apply<Dispatcher> },
+    Places(Taken<Sent>),
 }
 
 impl Dispatcher {
@@ -33,43 +34,74 @@ impl Dispatcher {
         if sent.is_empty() && self.open_changes.is_empty() {
             finish(self);
         } else {
-            self.open_changes.push(OpenChange { sent, finish: Box::new(finish) });
+            self.open_changes.push(OpenChange::Call { sent, finish: Box::new(finish) });
         }
     }
 
-    /// Assigns numbers to the marks, and then finishes the open changes.
+    /// Assigns numbers to the marks, and then finishes the open changes. The pass has read the tails, so this finds each
+    /// mark and each place that came before one of its messages.
     #[inline]
     pub(super) fn assign_marks_and_finish_changes(&mut self) {
+        let has_places = self.board.marks.has_pending() && self.take_places_and_assign_marks();
+        if !self.open_changes.is_empty() {
+            self.finish_open_changes();
+        }
+        if has_places {
+            self.board.marks.finish_places();
+        }
+    }
+
+    /// True if there were places.
+    #[inline(never)]
+    fn take_places_and_assign_marks(&mut self) -> bool {
+        // The places first, since a mark that was submitted before one of their messages has the lower number.
+        let has_places = self.board.marks.begin_places();
+        if has_places {
+            self.board.topology.lock().list_places(&self.board.topology.places);
+            self.apply_listed_changes();
+        }
+
         // A mark can have further changes applied. Then the marks that came before those have to be taken, too.
         loop {
             let known = self.open_changes.len();
             self.assign_marks();
             if self.open_changes.len() == known {
-                break;
+                return has_places;
             }
-        }
-        if !self.open_changes.is_empty() {
-            self.finish_open_changes();
         }
     }
 
     #[cold]
     fn finish_open_changes(&mut self) {
-        for OpenChange { sent, finish } in std::mem::take(&mut self.open_changes) {
-            sent.iter().for_each(|Sent { source, tail }| self.assign_sent(source, *tail));
-            finish(self);
+        let mut changes = std::mem::take(&mut self.open_changes);
+        for change in changes.drain(..) {
+            match change {
+                OpenChange::Call { sent, finish } => {
+                    self.assign_in_order(sent.into_iter());
+                    finish(self);
+                }
+                OpenChange::Places(places) => self.assign_in_order(places),
+            }
+        }
+        if self.serves_spinning() {
+            self.open_changes = changes;
         }
     }
 
-    /// Assigns numbers to the messages of a source before `tail`, unless the source has been released.
-    fn assign_sent(&mut self, state: &LaneState, tail: u64) {
-        let Some(id) = state.id().map(|id| id as usize) else { return };
-        if let Some(lane) = self.sources[id].branch().and_then(|it| it.predecessor.clone()) {
-            self.assign_sent(&lane, u64::MAX);
+    /// Assigns numbers to what some sources had sent, unless these have been released.
+    fn assign_in_order(&mut self, sent: impl Iterator<Item = Sent>) {
+        let mut sent = sent.peekable();
+        while let Some(Sent { source, tail }) = sent.next() {
+            // Adjacent places of one lane become one run.
+            let goes_on = |next: &Sent| Arc::ptr_eq(&next.source, &source) && next.tail >= tail;
+            let Some(id) = source.id().filter(|_| !sent.peek().is_some_and(goes_on)) else {
+                continue;
+            };
+
+            // A revoked writer takes back what it has published beyond its end.
+            let end = tail.min(self.sources[id as usize].published().0);
+            self.assign_out_of_turn(id as usize, end);
         }
-        // A revoked writer takes back what it has published beyond its end.
-        let end = tail.min(self.sources[id].published().0);
-        self.turns().assign_up_to(id, end);
-        self.served.push(id);
+        self.compact_served();
     }
 }

@@ -201,6 +201,11 @@ fn absorb(mut kept: Locked<'_>, mut absorbed: Locked<'_>) -> United {
     let successor = to.this.upgrade().expect("a shard that is in use has an owner");
     from.successor.get_or_init(|| successor.clone());
     to.board.marks.absorb(&from.board.marks, || absorbed.dispatcher.retire());
+    // A send that has not found the lock retired has left its place by now. Any other leaves it with the successor.
+    if from.board.marks.begin_places() {
+        lists[0].list_places(&from.board.topology.places);
+        to.board.marks.note_place();
+    }
     drop(lists);
     // A waiter that has kept a result of the old floor is before this, or finds the lock retired.
     to.board.floor.keep(from.board.floor.keep(0));

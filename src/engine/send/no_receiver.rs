@@ -36,7 +36,7 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// Safe: dropping the future ends the wait.
     pub async fn closed(&mut self) {
-        self.lane.writer.no_receiver(None).wait_async().await;
+        self.writer.no_receiver(None).wait_async().await;
     }
 
     /// Waits until the sender is [closed](Self#closing), but no longer than `timeout`. Returns whether it is closed.
@@ -54,7 +54,7 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// Blocks the thread until then. In a task, use [`closed`](Self::closed).
     pub fn wait_closed(&mut self, timeout: Duration) -> bool {
-        self.lane.writer.no_receiver(None).wait(timeout)
+        self.writer.no_receiver(None).wait(timeout)
     }
 }
 

@@ -50,12 +50,13 @@ impl<T: Send + 'static> Permit<'_, T> {
 
     /// Sends as many values as fit into the lane and into one run. Returns how many; none if the lane has closed.
     ///
-    /// They get adjacent sequence numbers if all earlier messages of the lane have theirs.
+    /// They get adjacent sequence numbers if all earlier messages of the lane have theirs. They stay lazy in a merge: no
+    /// program has an order for what a node receives.
     #[inline]
     pub(crate) fn send_run(self, values: impl Iterator<Item = T>) -> Option<u64> {
         let mut values = values.take(crate::engine::dispatcher::TURN_MAX as usize);
         let (sent, _, returned) =
-            super::batch::send_available(self.writer.as_target(), &mut None, &mut values);
+            super::batch::send_available(self.writer.as_lazy_target(), &mut None, &mut values);
         returned.is_empty().then_some(sent as u64)
     }
 }

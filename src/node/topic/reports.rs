@@ -106,7 +106,7 @@ impl<T: Send + 'static> Reader<T> {
         let mut missed = values.len() as u64;
         if self.address.unread() < UNREAD_MAX {
             values.flatten().for_each(|value| {
-                missed -= u64::from(push(&mut self.sender, &self.address, value));
+                missed -= u64::from(push(&mut self.sender, value));
             });
         }
         self.address.add_missed(missed);
@@ -114,12 +114,10 @@ impl<T: Send + 'static> Reader<T> {
 }
 
 /// Sends a value without waiting: another lane follows a full one. Returns false if the receiver has gone.
-pub(super) fn push<T: Send + 'static>(sender: &mut Sender<T>, to: &Address<()>, value: T) -> bool {
+pub(super) fn push<T: Send + 'static>(sender: &mut Sender<T>, value: T) -> bool {
     match sender.try_send(value) {
         Err(TrySendError::Full(value)) => {
-            // A lane that has ended gets its numbers in the next pass, so the new one does not overtake it.
-            *sender = sender.with_new_lane();
-            to.assign_sent();
+            *sender = sender.new_lane();
             sender.try_send(value).is_ok()
         }
         sent => sent.is_ok(),

@@ -9,10 +9,10 @@
 
 mod block;
 mod budget;
-#[cfg(any(feature = "tokio", feature = "net", feature = "websocket"))]
+#[cfg(feature = "tokio")]
 #[path = "with_tokio.rs"]
 mod tokio_budget;
-#[cfg(not(any(feature = "tokio", feature = "net", feature = "websocket")))]
+#[cfg(not(feature = "tokio"))]
 #[path = "without_tokio.rs"]
 mod tokio_budget;
 #[cfg(any(feature = "net", feature = "websocket"))]

@@ -20,11 +20,15 @@ pub(super) fn spend() {
     }
 }
 
-/// Whether tokio limits the caller. It does not in another executor, in `spawn_blocking` or in `unconstrained`.
+/// Whether tokio decides when the caller yields: in each of its tasks, also one without a limit, and in its `block_on`.
 ///
-/// tokio has no call that tells. So this tries to use the budget up, which tokio counts in a byte, and restores it.
+/// tokio has no call that tells the latter. So this tries to use the budget up, which tokio counts in a byte, and
+/// restores it.
 #[cold]
 pub(super) fn is_in_force() -> bool {
+    if tokio::task::try_id().is_some() {
+        return true;
+    }
     let _restore = borrow_unit();
     (0..u8::MAX).any(|_| borrow_unit().map(keep).is_none())
 }

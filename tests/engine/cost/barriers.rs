@@ -8,6 +8,7 @@ use mainspring::{Drive, Engine, Event, Merge, Seq, parts};
 
 use crate::support::channels::read_all;
 use crate::support::executors::{counter, poll_once, poll_until_asleep};
+use crate::support::lanes::lanes;
 
 /// Parks a future, and checks that `end_wait` wakes it and makes it ready.
 #[track_caller]
@@ -51,7 +52,7 @@ fn a_park_after_a_stream_passes_one() {
 fn a_wait_for_messages_passes_none() {
     let engine = Engine::new();
     let (tx, mut rx) = engine.channel();
-    let (mut senders, mut turns) = (vec![tx; 3], (0..3).cycle());
+    let (mut senders, mut turns) = (lanes![tx; 3], (0..3).cycle());
     assert_no_heavy_barrier(|| {
         park(rx.recv_async(), || senders[turns.next().unwrap()].send(0).unwrap()).unwrap();
     });

@@ -70,7 +70,7 @@ fn a_spinning_receiver_does_not_pause() {
 #[test]
 fn a_receiver_with_a_second_lane_does_not_pause() {
     let (mut tx, mut rx) = Engine::new().channel();
-    let shared = tx.clone().into_shared();
+    let shared = tx.new_lane().into_shared();
     pauses_in(&[1], |value| tx.send(value).unwrap(), &mut rx);
     assert_eq!(pauses_in(&[10, 1], |value| shared.send(value).unwrap(), &mut rx), 0);
 }

@@ -3,6 +3,7 @@
 use mainspring::{Engine, Merge, parts};
 
 use crate::support::channels::{read_all, silent_merge};
+use crate::support::lanes::lanes;
 
 /// Returns how many tails of lanes a call reads. Only a debug build counts them.
 fn reads_of(call: impl FnOnce()) -> u64 {
@@ -14,7 +15,7 @@ fn reads_of(call: impl FnOnce()) -> u64 {
 #[test]
 fn a_member_polls_no_rare_broadcaster() {
     let room = Engine::new().group();
-    let (mut member, mut speakers) = (room.subscribe(), vec![room.broadcaster(); 300]);
+    let (mut member, mut speakers) = (room.subscribe(), lanes![room.broadcaster(); 300]);
     for (line, speaker) in speakers.iter_mut().enumerate() {
         speaker.send(line).unwrap();
         let passes = parts::shard_passes(&member.address());
@@ -52,7 +53,7 @@ fn a_merge_stops_polling_its_silent_inputs() {
 #[test]
 fn busy_lanes_that_take_turns_begin_to_stream() {
     let room = Engine::new().group();
-    let (_member, mut feeds) = (room.subscribe(), vec![room.broadcaster(); 20]);
+    let (_member, mut feeds) = (room.subscribe(), lanes![room.broadcaster(); 20]);
     (0..2_000).for_each(|quote| feeds[quote % 20].send(quote).unwrap());
     assert!(feeds.iter().all(parts::is_streaming));
 }

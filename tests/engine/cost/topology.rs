@@ -11,7 +11,7 @@ fn a_clone_that_never_sends_runs_no_pass_and_leaves_none_to_run() {
     let (tx, mut rx) = used_channel(&engine);
     assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
     let passes = parts::shard_passes(&rx.address());
-    (0..1_000).for_each(|_| drop(tx.clone()));
+    (0..1_000).for_each(|_| drop(tx.new_lane()));
     assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
     assert_eq!(parts::shard_passes(&rx.address()), passes);
 }

@@ -77,8 +77,8 @@ fn a_rare_message_in_a_backlog_waits_only_for_earlier_ones() {
         let by_hand = ByHand::new(ENTRIES as usize, RUN as usize);
         let engine = &by_hand.engine;
         let (mut filler, mut rx) = engine.channel();
-        let mut rare = filler.clone();
-        let mut lanes: Vec<Sender<&str>> = (0..waiting).map(|_| filler.clone()).collect();
+        let mut rare = filler.new_lane();
+        let mut lanes: Vec<Sender<&str>> = (0..waiting).map(|_| filler.new_lane()).collect();
         for _ in 0..ENTRIES {
             filler.send("filler").unwrap();
             engine.pass();
@@ -111,7 +111,7 @@ fn a_backlog_stays_fair() {
         let engine = &by_hand.engine;
         let (mut rare, mut here) = engine.channel();
         let mut there = engine.options().inbox(1 << 10).receiver().unwrap();
-        let mut lanes: Vec<Sender<&str>> = (0..lanes).map(|_| rare.clone()).collect();
+        let mut lanes: Vec<Sender<&str>> = (0..lanes).map(|_| rare.new_lane()).collect();
         let mut out = engine.outbox();
         let targets = [&here, &there].map(|rx| out.add(&rx.address()).unwrap());
         let others = lanes.len() as u64 + 1;
@@ -161,7 +161,7 @@ fn the_short_way_forgets_no_lane_of_its_own() {
         for receive in WAYS {
             let engine = Engine::new();
             let (mut tx, mut rx) = engine.channel();
-            let mut rare = tx.clone();
+            let mut rare = tx.new_lane();
             let exchange = |tx: &mut Sender<u64>, rx: &mut Receiver<u64>| {
                 tx.send(0).unwrap();
                 receive(rx)

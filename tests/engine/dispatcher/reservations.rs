@@ -106,7 +106,7 @@ fn swept_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
 fn a_swept_message_comes_before_those_of_other_lanes() {
     let engine = Engine::new();
     let (mut first, mut rx) = used_channel(&engine);
-    let mut second = first.clone();
+    let mut second = first.new_lane();
     second.send(2).unwrap();
     rx.recv().unwrap();
     first.send(3).unwrap();
@@ -177,7 +177,7 @@ fn a_swept_message_does_not_overtake_the_overflow_queue() {
             out.add(&rx.address()).unwrap();
             out.add(&other.address()).unwrap();
         }
-        let mut second = first.clone();
+        let mut second = first.new_lane();
         for (tx, value) in [(&mut first, 1), (&mut second, 2)] {
             tx.send(value).unwrap();
             engine.pass();

@@ -90,7 +90,7 @@ fn stamps_between_reservations_keep_their_order() {
     for between in [0, 1, 2, 3, 70] {
         let engine = Engine::new();
         let (first, mut rx) = open_channel(&engine);
-        let mut senders = [first.clone(), first.clone(), first];
+        let mut senders = [first.new_lane(), first.new_lane(), first];
         let mut told = Vec::from_iter(senders.iter_mut().flat_map(|tx| stamp_many(tx, 10)));
         assert_eq!(read_all(&mut rx), std::mem::take(&mut told));
 
@@ -109,7 +109,7 @@ fn stamps_between_reservations_keep_their_order() {
 fn a_silent_lane_closes_and_opens_again() {
     let engine = Engine::new();
     let (mut tx, mut rx) = open_channel(&engine);
-    let mut other = tx.clone();
+    let mut other = tx.new_lane();
     for value in 0..1000 {
         other.send(value).unwrap();
         assert_eq!(rx.try_recv().unwrap().1, value);
@@ -252,7 +252,7 @@ fn stamps_keep_their_order_among_other_events() {
         group.join(&near.address()).unwrap();
         let targets = [&near, &far].map(|rx| outbox.add(&rx.address()).unwrap());
         let mut all = group.broadcaster();
-        let mut senders = [first.clone(), first, second];
+        let mut senders = [first.new_lane(), first, second];
         let (mut told, mut received) = (Vec::new(), Vec::new());
 
         let rarity = 20 << random.u8(..5);
@@ -266,7 +266,7 @@ fn stamps_keep_their_order_among_other_events() {
                 3 => tx.send(None).unwrap(),
                 4 => all.send(None).unwrap(),
                 5 => outbox.send(targets[random.usize(..2)], None).unwrap(),
-                6 => *tx = tx.clone(),
+                6 => *tx = tx.new_lane(),
                 7 => mainspring::parts::sweep(&engine),
                 _ => told.push((tx.send_stamped(Some(value)).unwrap(), Some(value))),
             }

@@ -34,7 +34,7 @@ fn a_clone_that_never_sends_leaves_no_lane() {
     let engine = Engine::new();
     let (tx, mut rx) = used_channel(&engine);
     assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
-    without_pass(&rx, || (0..1_000).for_each(|_| drop(tx.clone())));
+    without_pass(&rx, || (0..1_000).for_each(|_| drop(tx.new_lane())));
     assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
     assert_eq!(engine.stats().receivers[0].lanes.len(), 1);
 }
@@ -42,7 +42,7 @@ fn a_clone_that_never_sends_leaves_no_lane() {
 #[test]
 fn a_clone_that_never_sends_keeps_its_receiver_open() {
     let (tx, mut rx) = used_channel(&Engine::new());
-    let clone = tx.clone();
+    let clone = tx.new_lane();
     drop(tx);
     assert_eq!((rx.try_recv(), rx.is_closed()), (Err(TryRecvError::Empty), false));
     without_pass(&rx, || drop(clone));
@@ -52,7 +52,7 @@ fn a_clone_that_never_sends_keeps_its_receiver_open() {
 #[test]
 fn a_clone_that_never_sent_learns_that_its_receiver_has_left() {
     let (tx, rx) = used_channel(&Engine::new());
-    let mut clone = tx.clone();
+    let mut clone = tx.new_lane();
     drop(rx);
     assert!(clone.is_closed());
     assert_eq!(clone.send(7).unwrap_err().value, 7);
@@ -61,7 +61,7 @@ fn a_clone_that_never_sent_learns_that_its_receiver_has_left() {
 #[test]
 fn senders_that_follow_each_other_keep_their_order_without_a_pass() {
     let (tx, mut rx) = used_channel(&Engine::new());
-    without_pass(&rx, || (2..100).for_each(|number| tx.clone().send(number).unwrap()));
+    without_pass(&rx, || (2..100).for_each(|number| tx.new_lane().send(number).unwrap()));
     assert_eq!(received(&mut rx), Vec::from_iter((2..100).map(|number| (seq(number), number))));
 }
 
@@ -70,7 +70,7 @@ fn senders_that_follow_each_other_keep_their_order_without_a_pass() {
 fn a_sender_that_is_dropped_comes_before_those_that_send_later() {
     let engine = Engine::new();
     let (tx, mut rx) = used_channel(&engine);
-    let mut senders = [tx.clone(), tx.clone(), tx];
+    let mut senders = [tx.new_lane(), tx.new_lane(), tx];
     for index in [0, 2, 1] {
         senders[index].send(0).unwrap();
         rx.recv().unwrap();
@@ -87,7 +87,7 @@ fn a_sender_that_is_dropped_comes_before_those_that_send_later() {
 #[test]
 fn stamped_sends_of_two_senders_keep_their_order_without_a_pass() {
     let (tx, mut rx) = used_channel(&Engine::new());
-    let mut senders = [tx.clone(), tx];
+    let mut senders = [tx.new_lane(), tx];
     let stamp = |value: u64| (senders[value as usize % 2].send_stamped(value).unwrap(), value);
     let stamped = without_pass(&rx, || Vec::from_iter((2..100).map(stamp)));
     assert!(stamped.iter().all(|&(number, value)| number == seq(value)), "{stamped:?}");
@@ -155,7 +155,7 @@ fn a_group_refuses_a_receiver_whose_last_sender_was_dropped() {
 fn a_clone_that_never_sent_is_closed_before_its_receiver_learns_of_a_close() {
     let engine = Engine::new();
     let (tx, mut rx) = used_channel(&engine);
-    let (clone, seen) = (tx.clone(), Arc::new(Mutex::new(Vec::new())));
+    let (clone, seen) = (tx.new_lane(), Arc::new(Mutex::new(Vec::new())));
     let waker = Hooked::new({
         let seen = seen.clone();
         move || seen.lock().push(parts::is_lane_closed(&clone))

@@ -18,7 +18,7 @@ fn a_poll_finds_each_change_after_empty_ones() {
             assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
             match senders.get_mut(value) {
                 Some(tx) => tx.send(value).unwrap(),
-                None => senders[0].clone().send(value).unwrap(),
+                None => senders[0].new_lane().send(value).unwrap(),
             }
             assert_eq!(rx.try_recv().unwrap().1, value);
         }

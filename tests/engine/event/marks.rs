@@ -99,7 +99,7 @@ fn a_message_that_follows_a_mark_has_a_higher_number() {
         let (tx, mut rx) = engine.channel();
         let ended = Arc::new(AtomicBool::new(false));
         let authors: Vec<_> = (0..2)
-            .map(|_| (engine.marker(), tx.clone()))
+            .map(|_| (engine.marker(), tx.new_lane()))
             .map(|(marker, mut tx)| {
                 thread::spawn(move || {
                     let mut tickets = Vec::new();

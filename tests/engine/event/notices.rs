@@ -462,7 +462,7 @@ fn events_that_name_a_new_end_come_before_later_messages() {
         for engine in engines().into_iter().chain(cold.map(|builder| builder.build().unwrap())) {
             let (tx, mut rx) = engine.channel();
             let authors: Vec<_> = (0..3)
-                .map(|_| (engine.clone(), tx.clone()))
+                .map(|_| (engine.clone(), tx.new_lane()))
                 .map(|(engine, mut tx)| {
                     thread::spawn(move || {
                         let marker = engine.marker();

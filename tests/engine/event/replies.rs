@@ -72,7 +72,7 @@ fn an_answer_has_its_place_in_the_order() {
                     drop(ticket);
                 }
             });
-            let clients: Vec<_> = [ask.clone(), ask]
+            let clients: Vec<_> = [ask.new_lane(), ask]
                 .into_iter()
                 .map(|mut ask: Sender<Request>| {
                     let engine = engine.clone();

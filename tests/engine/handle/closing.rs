@@ -179,7 +179,7 @@ fn closed_is_final() {
     assert_eq!(out.send_batch(target, [2, 3]).unwrap_err().returned[0], 2);
     let (mut tx, rx) = engine.channel();
     drop(rx);
-    let mut clone = tx.clone();
+    let mut clone = tx.new_lane();
     assert!(clone.is_closed() && tx.is_closed());
     assert!(
         clone.send(1).is_err() && tx.send(2).is_err() && tx.try_send(3).unwrap_err().is_closed()

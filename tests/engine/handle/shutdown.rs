@@ -178,7 +178,7 @@ fn the_report_names_what_is_left_and_where() {
     let engine = Engine::new();
     let (mut tx, mut slow) = engine.options().name("slow").inbox(1).channel().unwrap();
     let mut fast = engine.options().name("fast").receiver().unwrap();
-    let mut other = tx.clone();
+    let mut other = tx.new_lane();
     let mut out = engine.outbox();
     let (to_slow, to_fast) = (out.add(&slow.address()).unwrap(), out.add(&fast.address()).unwrap());
     tx.send(1).unwrap();
@@ -211,8 +211,8 @@ fn a_close_ends_every_wait() {
     for drive in drives() {
         let engine = Engine::builder().capacity(1).inbox(1).drive(drive).build().unwrap();
         let (mut tx, rx) = engine.channel();
-        let (mut stamping, mut empty) = (tx.clone(), engine.receiver::<u32>());
-        let shared = tx.clone().into_shared();
+        let (mut stamping, mut empty) = (tx.new_lane(), engine.receiver::<u32>());
+        let shared = tx.new_lane().into_shared();
         tx.send(0).unwrap();
         stamping.send(0).unwrap();
         engine.pass();
@@ -271,12 +271,12 @@ fn nothing_is_lost_between_sent_and_refused() {
         let (tx, mut rx) = engine.channel::<Counted>();
         let mut out = engine.outbox();
         let to = out.add(&rx.address()).unwrap();
-        let shared = tx.clone().into_shared();
+        let shared = tx.new_lane().into_shared();
         let group = engine.group::<u64>();
         let mut member = group.subscribe();
         let mut all = group.broadcaster();
         let mut authors = Vec::new();
-        for mut tx in [tx.clone(), tx] {
+        for mut tx in [tx.new_lane(), tx] {
             let drops = drops.clone();
             authors.push(thread::spawn(move || {
                 (0..).take_while(|_| tx.send(drops.value()).is_ok()).count()
@@ -324,7 +324,7 @@ fn a_closed_engine_refuses_new_ends() {
     assert!(engine.close(LONG).is_clean());
     assert!(engine.sender(&address).is_err());
     assert!(engine.outbox().add(&address).is_err());
-    let mut clone = tx.clone();
+    let mut clone = tx.new_lane();
     assert!(clone.is_closed());
     assert_eq!(clone.send(1).unwrap_err().into_inner(), 1);
     assert_eq!(group.broadcaster().send(2).unwrap_err().into_inner(), 2);

@@ -59,7 +59,7 @@ fn a_destructor_may_wait_for_a_sender_that_was_full() {
     to_the_end(|| {
         let engine = Engine::builder().capacity(1).build().unwrap();
         let (mut tx, rx) = engine.channel();
-        let mut full = tx.clone();
+        let mut full = tx.new_lane();
         full.send(OnDrop::nothing()).unwrap();
         let (tell, told) = channel();
         let thread = thread::spawn(move || {
@@ -79,7 +79,7 @@ fn a_destructor_may_send_to_the_receiver_that_runs_it() {
     to_the_end(|| {
         let engine = Engine::new();
         let (mut tx, rx) = engine.channel();
-        let mut again = tx.clone();
+        let mut again = tx.new_lane();
         let sends = move || assert!(again.send_stamped(OnDrop::nothing()).is_err());
         tx.send(OnDrop::new(sends)).unwrap();
         drop(rx);

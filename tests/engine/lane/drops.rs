@@ -38,7 +38,7 @@ impl<T: Send + 'static> Ends<T> {
         let engine = Engine::builder().capacity(8).inbox(inbox).drive(drive).build().unwrap();
         let (mut first, mut a) = engine.channel();
         let mut b = engine.receiver();
-        let mut clone = first.clone();
+        let mut clone = first.new_lane();
         let mut outbox = engine.outbox();
         let to: [Target<T>; 2] =
             [outbox.add(&a.address()).unwrap(), outbox.add(&b.address()).unwrap()];
@@ -158,7 +158,7 @@ fn a_receiver_that_leaves_drops_everything_though_destructors_panic() {
     let engine = Engine::new();
     let ledger = Ledger::new(16);
     let (mut tx, rx) = engine.channel();
-    let mut tx2 = tx.clone();
+    let mut tx2 = tx.new_lane();
     let (mut other, mut others) = engine.channel();
     for _ in 0..3 {
         tx.send(ledger.fragile()).unwrap();
@@ -294,7 +294,7 @@ fn receivers_that_leave_while_threads_send_lose_nothing() {
         let (tx, mut rx) = engine.channel();
         let mut out = engine.outbox();
         let target = out.add(&rx.address()).unwrap();
-        let senders = [tx.clone(), tx.clone(), tx];
+        let senders = [tx.new_lane(), tx.new_lane(), tx];
         let results = thread::scope(|scope| {
             let mut threads = Vec::new();
             for (nth, mut tx) in senders.into_iter().enumerate() {

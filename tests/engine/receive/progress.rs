@@ -93,7 +93,7 @@ fn progress_may_be_asked_for_at_any_time() {
 fn the_overflow_queue_is_delivered() {
     let engine = Engine::builder().inbox(1).drive(Drive::manual(|| {})).build().unwrap();
     let (mut tx, mut rx) = engine.channel();
-    let mut second = tx.clone();
+    let mut second = tx.new_lane();
     let mut other = engine.receiver::<u64>();
     let progress = rx.progress();
     let clock = engine.clock();

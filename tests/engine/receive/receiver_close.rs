@@ -23,7 +23,7 @@ fn a_closed_receiver_refuses_each_kind_of_source_and_yields_what_was_sent() {
         to_the_end(move || {
             let ((mut tx, rx), group) = (engine.channel(), engine.group());
             let (mut unused, shared, other) =
-                (tx.clone(), tx.clone().into_shared(), group.subscribe());
+                (tx.new_lane(), tx.new_lane().into_shared(), group.subscribe());
             group.join(&rx.address()).unwrap();
             let (mut all, mut outbox) = (group.broadcaster(), engine.outbox());
             let (target, members) =
@@ -39,7 +39,7 @@ fn a_closed_receiver_refuses_each_kind_of_source_and_yields_what_was_sent() {
             assert_eq!(tx.try_send(9), Err(TrySendError::Closed(9)));
             assert_eq!(unused.send_stamped(9).unwrap_err().reason, Reason::Closed);
             assert_eq!(shared.send(9).unwrap_err().reason, Reason::Closed);
-            assert_eq!(tx.clone().send(9).unwrap_err().reason, Reason::Closed);
+            assert_eq!(tx.new_lane().send(9).unwrap_err().reason, Reason::Closed);
             assert_eq!(outbox.send(target, 9).unwrap_err().reason, Reason::Closed);
             assert_eq!(group.join(&rx.address()), Err(AddressError::Closed));
             assert_eq!(engine.sender(&rx.address()).err(), Some(AddressError::Closed));
@@ -152,11 +152,11 @@ fn beside_a_close_each_message_is_received_or_comes_back() {
         while sent < 20
             && let Ok(mut tx) = engine.sender(rx)
         {
-            drop(tx.clone());
+            drop(tx.new_lane());
             sent += usize::from(match form % 4 {
                 0 => tx.send(1).is_ok(),
                 1 => tx.send_stamped(1).is_ok(),
-                2 => tx.clone().into_shared().reserve().is_ok_and(|permit| permit.send(1).is_ok()),
+                2 => tx.new_lane().into_shared().reserve().is_ok_and(|permit| permit.send(1).is_ok()),
                 _ => outbox.add(rx).is_ok_and(|target| outbox.send(target, 1).is_ok()),
             });
             kept.push(tx);

@@ -283,7 +283,7 @@ fn a_thread_that_serves_for_long_is_relieved() {
         let calls = Arc::new(AtomicU64::new(0));
         let (report, reports) = std::sync::mpsc::channel();
         let task: Pin<Box<dyn Future<Output = ()> + Send>> = {
-            let (jobs, mut backlog, calls) = (jobs.clone(), tx.clone(), calls.clone());
+            let (jobs, mut backlog, calls) = (jobs.clone(), tx.new_lane(), calls.clone());
             Box::pin(async move {
                 let mut job: usize = jobs.recv_async().await.unwrap().1;
                 // With all runs in its inbox, the receiver never parks, which would also end the serving.

@@ -38,7 +38,7 @@ fn each_end_of_a_lane_ends_the_wait_of_a_sender() {
         let ends = || {
             let engine = Engine::new();
             let (first, rx) = engine.channel();
-            let tx = first.clone();
+            let tx = first.new_lane();
             let source = has_joined.then(|| tx.source());
             (engine, tx, source, Some(rx))
         };
@@ -58,7 +58,7 @@ fn each_end_of_a_lane_ends_the_wait_of_a_sender() {
 fn a_close_that_has_to_wait_ends_the_wait_of_a_clone_at_once() {
     let engine = Engine::new();
     let (mut tx, _rx) = engine.channel();
-    let mut clone = tx.clone();
+    let mut clone = tx.new_lane();
     tx.send(1).unwrap();
     let begin_close = || _ = now_or_never(&mut pin!(engine.close_async(Duration::MAX)));
     assert_ends_by(pin!(clone.closed()), begin_close);
@@ -70,7 +70,7 @@ fn a_close_that_has_to_wait_ends_each_wait_at_once() {
         let ((mut tx, _rx), group, slot) =
             (engine.channel::<u64>(), engine.group::<u64>(), engine.slot::<u64>());
         let _readers = (group.subscribe(), slot.latest());
-        let (shared, publisher) = (tx.clone().into_shared(), slot.publisher());
+        let (shared, publisher) = (tx.new_lane().into_shared(), slot.publisher());
         let (mut own, all) = (group.broadcaster(), group.broadcaster().into_shared());
         tx.send(1).unwrap();
         let mut waits: [Pin<&mut dyn Future<Output = ()>>; 5] = [
@@ -140,7 +140,7 @@ fn a_wait_outlasts_the_calls_in_the_queue_and_other_waits() {
 #[test]
 fn a_cancelled_wait_keeps_no_waker() {
     let (mut tx, _rx) = Engine::new().channel::<u64>();
-    let (shared, (waker, wakes)) = (tx.clone().into_shared(), counter());
+    let (shared, (waker, wakes)) = (tx.new_lane().into_shared(), counter());
     poll_until_asleep(&mut Box::pin(tx.closed()), &waker);
     poll_until_asleep(&mut Box::pin(shared.closed()), &waker);
     drop(waker);
@@ -170,7 +170,7 @@ fn a_thread_misses_no_end() {
             for _ in 0..repeats(200) {
                 let ((mut tx, rx), group, slot) =
                     (engine.channel::<u64>(), engine.group::<u64>(), engine.slot::<u64>());
-                let (shared, all) = (tx.clone().into_shared(), group.broadcaster().into_shared());
+                let (shared, all) = (tx.new_lane().into_shared(), group.broadcaster().into_shared());
                 let ends = (rx, group.subscribe(), slot.latest());
                 thread::scope(|scope| {
                     scope.spawn(|| assert!(shared.wait_closed(Duration::MAX)));

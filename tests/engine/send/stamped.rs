@@ -42,7 +42,7 @@ fn a_backlog_keeps_its_numbers_among_other_events() {
     let mut random = fastrand::Rng::with_seed(85);
     let engine = Engine::builder().capacity(4096).build().unwrap();
     let (tx, mut rx) = engine.channel();
-    let mut senders = [tx.clone(), tx];
+    let mut senders = [tx.new_lane(), tx];
     let (mut told, mut received) = (Vec::new(), Vec::new());
 
     for value in 0..4000 {
@@ -66,7 +66,7 @@ fn a_backlog_keeps_its_numbers_among_other_events() {
 fn streams_beside_their_receiver_have_each_number_once() {
     to_the_end(|| {
         let (tx, mut rx) = Engine::new().channel();
-        let shared = tx.clone().into_shared();
+        let shared = tx.new_lane().into_shared();
         let stream = |mut stamp: Box<dyn FnMut(u64) -> Seq + Send>| {
             thread::spawn(move || {
                 Vec::from_iter((0..repeats(20_000)).map(|value| (stamp(value), value)))

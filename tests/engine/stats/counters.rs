@@ -67,7 +67,7 @@ fn a_leaving_receiver_counts_no_message_that_returns() {
             report: report.clone(),
         };
         let (mut tx, rx) = engine.channel();
-        let (mut stamping, value) = (tx.clone(), reporter(&Arc::default()));
+        let (mut stamping, value) = (tx.new_lane(), reporter(&Arc::default()));
         tx.send(reporter(&report)).unwrap();
         let returned = thread::spawn(move || stamping.send_stamped(value).is_err());
         until(|| engine.stats().receivers[0].depth == 2);

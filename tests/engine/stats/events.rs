@@ -110,7 +110,7 @@ fn joins_and_leaves_are_reported_in_order() {
         let engine = Engine::builder().drive(Drive::manual(|| {})).build().unwrap();
         let (tx, rx) = engine.options::<u8>().name("orders").channel().unwrap();
         let nameless = engine.receiver::<u8>();
-        let another = tx.clone();
+        let another = tx.new_lane();
         let outbox = engine.named_outbox("router");
         let group = engine.options::<u8>().name("quotes").group().unwrap();
         let member = group.subscribe();
@@ -126,7 +126,7 @@ fn joins_and_leaves_are_reported_in_order() {
         let orphan = engine.sender(&member.address()).unwrap();
         drop(member);
         // Its receiver is gone, so the clone never joins, and does not leave.
-        drop(orphan.clone());
+        drop(orphan.new_lane());
         let seen: Vec<_> = told.try_iter().collect();
         assert!(seen.iter().all(|seen| seen.level == Some(Level::DEBUG)));
         let fields = ["message", "kind", "receiver", "id", "group", "outbox"];
@@ -407,7 +407,7 @@ fn a_subscriber_may_use_the_engine() {
             move || {
                 let (mut tx, mut rx): (Sender<u32>, Receiver<u32>) = engine.channel();
                 // This sender keeps the receiver open until it has other sources.
-                let open = tx.clone();
+                let open = tx.new_lane();
                 let group = engine.group();
                 group.join(&rx.address()).unwrap();
                 let inner = dispatch.clone();

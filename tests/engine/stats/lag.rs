@@ -273,7 +273,7 @@ fn a_lag_under_traffic_is_possible() {
         let began = Instant::now();
         let engine = Engine::builder().timestamps(true).inbox(4).capacity(8).build().unwrap();
         let (mut first, mut rx) = engine.channel();
-        let mut second = first.clone();
+        let mut second = first.new_lane();
         let watched = engine.clone();
         let watch = thread::spawn(move || {
             let mut asked = 0;
@@ -348,7 +348,7 @@ fn the_text_shows_the_lag_in_time() {
 fn stalls_of_lanes_that_have_gone_stay_counted() {
     let engine = Engine::builder().drive(Drive::manual(|| {})).capacity(1).build().unwrap();
     let (mut tx, mut rx) = engine.channel();
-    let mut passing = tx.clone();
+    let mut passing = tx.new_lane();
     tx.send(1).unwrap();
     engine.run_until_idle();
     passing.send(2).unwrap();

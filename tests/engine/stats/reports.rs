@@ -137,7 +137,7 @@ fn a_full_lane_is_held_up() {
 fn in_a_backlog_only_a_full_lane_is_held_up() {
     let engine = by_hand_with(2, 1);
     let (tx, mut rx) = engine.channel();
-    let mut lanes = [tx.clone(), tx.clone(), tx];
+    let mut lanes = [tx.new_lane(), tx.new_lane(), tx];
     engine.run_until_idle();
     let held = || -> Vec<_> {
         let lanes = engine.stats().receivers[0].lanes.clone();
@@ -265,7 +265,7 @@ fn what_was_received_stays() {
     let (tx, mut rx) = engine.channel();
     let mut received = 0;
     for round in 0..10 {
-        let mut lane = tx.clone();
+        let mut lane = tx.new_lane();
         lane.send_batch(0..round % 4).unwrap();
         let mut out = engine.outbox();
         let target = out.add(&rx.address()).unwrap();
@@ -458,7 +458,7 @@ fn a_report_comes_during_traffic() {
             writers.push(scope.spawn(move || {
                 for n in 0..MESSAGES / 50 {
                     let (mut tx, mut guest) = engine.channel();
-                    let mut visitor = staying.clone();
+                    let mut visitor = staying.new_lane();
                     announced();
                     visitor.send(n).unwrap();
                     announced();

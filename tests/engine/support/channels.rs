@@ -55,7 +55,8 @@ pub(crate) fn used_senders(
 /// A receiver that has had a message from each of its senders.
 pub(crate) fn known_lanes(engine: &Engine, count: usize) -> (Vec<Sender<usize>>, Receiver<usize>) {
     let (tx, mut rx) = engine.channel();
-    let mut senders = vec![tx; count];
+    let mut senders = Vec::from_iter((1..count).map(|_| tx.new_lane()));
+    senders.push(tx);
     for (value, tx) in senders.iter_mut().enumerate() {
         tx.send(value).unwrap();
         assert_eq!(rx.try_recv().unwrap().1, value);

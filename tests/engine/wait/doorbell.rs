@@ -108,7 +108,7 @@ fn a_busy_lane_does_not_delay_a_new_lane() {
             (0..burst).map(|_| rx.recv().unwrap().1).sum::<u64>()
         };
         assert_eq!((0..10).map(|_| receive_burst(&mut busy)).sum::<u64>(), 0);
-        let mut new = busy.clone();
+        let mut new = busy.new_lane();
         new.send(1).unwrap();
         assert_eq!((0..3).map(|_| receive_burst(&mut busy)).sum::<u64>(), 1);
     }

@@ -87,7 +87,7 @@ fn futures_are_send_and_unpin() {
     let mut out = engine.outbox();
     let to = out.add(&rx.address()).unwrap();
     of_an_outbox(&mut out, to);
-    let mut other = tx.clone();
+    let mut other = tx.new_lane();
     let names =
         named(&tx.send_async(Unshared::new(0)), &other.send_stamped_async(Unshared::new(0)));
     assert_eq!(names, "Sending { sent: false, .. } Stamping { sent: false, .. }");

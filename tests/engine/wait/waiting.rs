@@ -117,7 +117,7 @@ fn a_wait_for_the_clock_ends_though_the_receiver_is_busy() {
                 0 => tx.send(round).unwrap(),
                 1 => out.send(target, round).unwrap(),
                 _ => {
-                    late.push(tx.clone());
+                    late.push(tx.new_lane());
                     late.last_mut().unwrap().send(round).unwrap();
                 }
             }
@@ -403,7 +403,7 @@ fn a_poisoned_engine_is_closed_for_all_handles() {
         let (_open, mut events) = engine.channel::<u32>();
         let (mut full, unread) = engine.channel();
         full.send(drops.value()).unwrap();
-        let mut unnumbered = full.clone();
+        let mut unnumbered = full.new_lane();
         engine.run_until_idle();
         let (clock, clock_too) = (engine.clock(), engine.clock());
         let kicks = parts::pass_requests(&engine);

@@ -144,7 +144,7 @@ fn a_try_finds_the_message_behind_the_end_of_a_lane() {
     let engine = Engine::builder().drive(Drive::thread(Idle::Park)).inbox(1).build().unwrap();
     for round in 0..repeats(2000) {
         let (mut leaves, mut rx) = engine.channel();
-        let mut stays = leaves.clone();
+        let mut stays = leaves.new_lane();
         leaves.send(1).unwrap();
         rx.recv().unwrap();
         drop(leaves);

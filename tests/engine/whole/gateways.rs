@@ -31,12 +31,12 @@ fn round(seed: u64) {
     let (senders, receivers): (Vec<_>, Vec<_>) = (0..INPUTS).map(|_| engine.channel()).unzip();
     let addresses = Vec::from_iter(receivers.iter().map(|rx| rx.address()));
     let mut merge = Merge::new(receivers).unwrap();
-    let (shared, is_over) = (senders[0].clone().into_shared(), AtomicBool::new(false));
+    let (shared, is_over) = (senders[0].new_lane().into_shared(), AtomicBool::new(false));
 
     let (mut told, received) = thread::scope(|threads| {
         let gateways = Vec::from_iter((0..GATEWAYS).map(|nth| {
             let (engine, senders, shared, random) =
-                (&engine, senders.clone(), &shared, random.fork());
+                (&engine, senders.iter().map(Sender::new_lane).collect(), &shared, random.fork());
             threads.spawn(move || send_until_closed(engine, nth, senders, shared, random))
         }));
         let (mut choices, length) = (random.fork(), random.usize(100..5000));
@@ -88,11 +88,11 @@ fn send_until_closed(
         let tx = &mut senders[random.usize(..INPUTS)];
         let sent = match random.u32(..400) {
             0 => {
-                *tx = tx.clone();
+                *tx = tx.new_lane();
                 continue;
             }
             1 => {
-                let fenced = std::mem::replace(tx, tx.clone());
+                let fenced = std::mem::replace(tx, tx.new_lane());
                 _ = engine.marker().fence(&[fenced.source()]).unwrap().wait();
                 continue;
             }

@@ -164,7 +164,7 @@ fn round(seed: u64) {
     world.workers.join(&world.addresses[2]).unwrap();
     let (inputs, new_inputs) = world.engine.channel();
     let ends = Ends {
-        shared: keepers[1].clone().into_shared(),
+        shared: keepers[1].new_lane().into_shared(),
         inputs: inputs.into_shared(),
         feed: world.quotes.broadcaster().into_shared(),
         state: world.state.shared_publisher(0).unwrap(),

@@ -113,7 +113,7 @@ fn o3_causal() {
         let to_tail = out.add(&tail.address()).unwrap();
         let busy = AtomicBool::new(true);
         thread::scope(|scope| {
-            for mut noise in [noise.clone(), noise] {
+            for mut noise in [noise.new_lane(), noise] {
                 let busy = &busy;
                 scope.spawn(move || until(|| noise.send(0).is_err() || !busy.load(Relaxed)));
             }
@@ -181,8 +181,8 @@ fn o3_causal_through_other_channels() {
     to_the_end(move || {
         let engine = Engine::new();
         let (mut first, mut rx) = engine.channel::<u64>();
-        let mut second = first.clone();
-        let mut noise = first.clone();
+        let mut second = first.new_lane();
+        let mut noise = first.new_lane();
         let clock = engine.clock();
         let (tell, told) = channel::<u64>();
         thread::scope(|scope| {
@@ -216,9 +216,9 @@ fn o4_increasing() {
     to_the_end(move || {
         let (tx, mut rx) = engine.channel::<Letter>();
         let (tx2, mut rx2) = engine.channel::<Letter>();
-        let mut until_a_clock = Some(tx.clone());
+        let mut until_a_clock = Some(tx.new_lane());
         thread::scope(|scope| {
-            let ways = [(0, tx.clone(), tx2.clone()), (1, tx.clone(), tx2.clone()), (2, tx, tx2)];
+            let ways = [(0, tx.new_lane(), tx2.new_lane()), (1, tx.new_lane(), tx2.new_lane()), (2, tx, tx2)];
             for (author, tx, tx2) in ways {
                 scope.spawn(move || write(author, each, &mut [tx, tx2]));
             }
@@ -312,7 +312,7 @@ fn o5_clock_safety_while_others_pass() {
     to_the_end(move || {
         let engine = Engine::new();
         let (tx, mut rx) = engine.channel::<Letter>();
-        let authors = [(0, tx.clone()), (1, tx)].map(|(author, mut tx)| {
+        let authors = [(0, tx.new_lane()), (1, tx)].map(|(author, mut tx)| {
             thread::spawn(move || {
                 for index in 0..each {
                     tx.send_stamped(Letter { author, index }).unwrap();
@@ -424,7 +424,7 @@ fn o5_clock_safety_with_receivers_that_join_late() {
         let busy = AtomicBool::new(true);
         thread::scope(|scope| {
             let early = scope.spawn(move || listen(&mut early));
-            let writers: Vec<_> = [tx.clone(), tx]
+            let writers: Vec<_> = [tx.new_lane(), tx]
                 .into_iter()
                 .enumerate()
                 .map(|(author, mut tx)| {

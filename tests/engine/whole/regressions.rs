@@ -31,7 +31,7 @@ fn a_receiver_takes_one_of_1025_and_joins_its_senders_thread() {
 fn a_slow_receiver_serves_its_lanes_in_turn() {
     let engine = by_hand_with(1, 1);
     let (tx, mut rx) = engine.channel();
-    let mut lanes = [tx.clone(), tx.clone(), tx.clone(), tx];
+    let mut lanes = [tx.new_lane(), tx.new_lane(), tx.new_lane(), tx];
     let mut served = Vec::new();
     for _ in 0..400 {
         for (lane, tx) in lanes.iter_mut().enumerate() {
@@ -54,7 +54,7 @@ fn a_lane_ends_into_the_overflow_queue() {
         let engine = Engine::new();
         let mut stuck = engine.options().inbox(1).receiver().unwrap();
         let mut goes_on = engine.sender(&stuck.address()).unwrap();
-        let mut ends = goes_on.clone();
+        let mut ends = goes_on.new_lane();
         goes_on.send_stamped(1).unwrap();
         ends.send_batch(2..=5).unwrap();
         drop(ends);
@@ -146,7 +146,7 @@ fn sends(to: Option<Sender<OnDrop>>, mut told: Sender<u32>) -> OnDrop {
     OnDrop::new(move || {
         if let Some(mut to) = to {
             // Its receiver is leaving: the value comes back, or is left there.
-            to.send(sends(None, told.clone())).ok();
+            to.send(sends(None, told.new_lane())).ok();
         }
         told.send(1).unwrap();
     })
@@ -160,10 +160,10 @@ fn a_values_drop_sends_into_the_same_engine() {
         let engine = Engine::new();
         let (told, mut tell) = engine.channel();
         let (mut tx, rx) = engine.channel();
-        let mut other = tx.clone();
+        let mut other = tx.new_lane();
         for _ in 0..3 {
-            tx.send(sends(Some(tx.clone()), told.clone())).unwrap();
-            other.send(sends(Some(other.clone()), told.clone())).unwrap();
+            tx.send(sends(Some(tx.new_lane()), told.new_lane())).unwrap();
+            other.send(sends(Some(other.new_lane()), told.new_lane())).unwrap();
         }
         other.stamped().unwrap();
         drop(rx);
@@ -206,8 +206,8 @@ fn queued_values_hold_each_others_senders() {
         let (mut ping, pings) = engine.channel();
         let (mut pong, pongs) = engine.channel();
         for _ in 0..5 {
-            ping.send(Ping(Holds((drops.value(), pong.clone())))).unwrap();
-            pong.send(Pong(Holds((drops.value(), ping.clone())))).unwrap();
+            ping.send(Ping(Holds((drops.value(), pong.new_lane())))).unwrap();
+            pong.send(Pong(Holds((drops.value(), ping.new_lane())))).unwrap();
         }
         if stamped {
             ping.stamped().unwrap();
@@ -226,7 +226,7 @@ fn queued_values_hold_each_others_senders() {
 #[test]
 fn a_clone_joins_while_the_original_ends() {
     fn hand_on(mut tx: Sender<u32>, rest: u32) {
-        let clone = tx.clone();
+        let clone = tx.new_lane();
         if rest > 0 {
             thread::spawn(move || hand_on(clone, rest - 1));
         }
@@ -268,7 +268,7 @@ fn a_clone_joins_while_a_pass_finds_the_original_ended() {
                 tx.send(round).unwrap();
                 let newcomer = engine.receiver::<()>();
                 until(|| newcomer.joined_at().is_some());
-                let mut clone = tx.clone();
+                let mut clone = tx.new_lane();
                 drop(tx);
                 received.push(rx.recv());
                 let sent = clone.send(round);

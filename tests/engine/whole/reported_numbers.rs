@@ -15,7 +15,7 @@ fn stamped_keeps_its_number_after_a_fence() {
     let mut rx = group.subscribe();
     let (mut tx, mut all) = (engine.sender(&rx.address()).unwrap(), group.broadcaster());
     let seqs = [tx.send_stamped(1).unwrap(), all.send_stamped(2).unwrap()];
-    tx.clone().send_stamped(3).unwrap();
+    tx.new_lane().send_stamped(3).unwrap();
     engine.marker().fence(&[tx.source(), all.source()]).unwrap().wait().unwrap();
 
     assert!(all.is_closed() && !group.broadcaster().is_closed());
@@ -27,7 +27,7 @@ fn stamped_keeps_its_number_after_a_fence() {
 #[test]
 fn stamped_passes_over_a_value_that_came_back() {
     let (mut tx, rx) = Engine::new().channel();
-    let mut unused = tx.clone();
+    let mut unused = tx.new_lane();
     let first = tx.send_stamped(1).unwrap();
     drop(rx);
     assert!(tx.send(2).is_err() && unused.send(3).is_err());
@@ -55,7 +55,7 @@ fn a_gate_waits_for_a_sender_whose_receiver_has_gone() {
         let (mut tx, rx) = engine.channel();
         drop(rx);
         assert!(tx.send(1).is_err());
-        for tx in [tx.clone(), tx] {
+        for tx in [tx.new_lane(), tx] {
             let source = tx.source();
             let gate = engine.marker().gate(std::slice::from_ref(&source)).unwrap();
             parts::pass_each_shard(&engine);

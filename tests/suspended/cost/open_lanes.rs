@@ -3,12 +3,13 @@
 use mainspring::parts::is_open;
 use mainspring::{Engine, Receiver, Sender};
 
+use crate::lanes::lanes;
 use crate::stepping::{install, instructions_of};
 
 /// A receiver whose lanes are all open and empty.
 fn open_lanes(count: usize) -> (Vec<Sender<u8>>, Receiver<u8>) {
     let (tx, mut rx) = Engine::builder().capacity(16).build().unwrap().channel();
-    let mut senders = vec![tx; count];
+    let mut senders = lanes![tx; count];
     for _ in 0..12 {
         senders.iter_mut().for_each(|tx| _ = tx.send_stamped(0).unwrap());
         (0..count).for_each(|_| _ = rx.recv().unwrap());

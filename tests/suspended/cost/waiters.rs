@@ -13,6 +13,7 @@ use std::time::Duration;
 use mainspring::parts::WithInbox;
 use mainspring::{Drive, Engine, Seq};
 
+use crate::lanes::lanes;
 use crate::stepping::{install, instructions_of};
 
 const FEW: usize = 10;
@@ -226,7 +227,7 @@ fn a_shared_broadcaster_searches_no_waiters() {
 fn a_sender_searches_no_waiters() {
     let at_full_lanes = |engine: Engine, count| {
         let (tx, rx) = engine.channel();
-        let mut senders = vec![tx; count];
+        let mut senders = lanes![tx; count];
         senders.iter_mut().for_each(|tx| tx.send(0_u8).unwrap());
         engine.run_until_idle();
         (senders, rx)
@@ -241,7 +242,7 @@ fn a_sender_searches_no_waiters() {
 fn a_broadcaster_at_a_full_lane_searches_no_waiters() {
     assert_no_search(|engine, count| {
         let group = engine.group();
-        let (_member, mut speakers) = (group.subscribe(), vec![group.broadcaster(); count]);
+        let (_member, mut speakers) = (group.subscribe(), lanes![group.broadcaster(); count]);
         speakers.iter_mut().for_each(|all| all.send(0_u8).unwrap());
         engine.run_until_idle();
         costs(&mut speakers, |all| all.send_async(0))
@@ -252,7 +253,7 @@ fn a_broadcaster_at_a_full_lane_searches_no_waiters() {
 fn a_wait_for_no_members_searches_no_waiters() {
     assert_no_search(|engine, count| {
         let group = engine.group();
-        let (_member, mut speakers) = (group.subscribe(), vec![group.broadcaster(); count]);
+        let (_member, mut speakers) = (group.subscribe(), lanes![group.broadcaster(); count]);
         speakers.iter_mut().for_each(|all| all.send(0_u8).unwrap());
         engine.run_until_idle();
         costs(&mut speakers, |all| all.no_members())

@@ -14,7 +14,7 @@ use crate::calls::poll_once;
 
 /// The handles of which several calls have clones.
 pub(super) struct SharedHandles {
-    /// Its clones share their spare lanes. It is dropped before the race.
+    /// Calls make their lanes from it. It is dropped before the race.
     original: Sender<Message>,
     sender: SharedSender<Message>,
     broadcaster: SharedBroadcaster<Message>,
@@ -23,8 +23,6 @@ pub(super) struct SharedHandles {
 impl SharedHandles {
     pub(super) fn new(round: &Round<'_>) -> Self {
         let original = round.engine.sender(&round.address).unwrap();
-        // From the second peak on, two spares may stay.
-        (0..2).for_each(|_| drop([original.clone(), original.clone()]));
         Self {
             original,
             sender: round.engine.sender(&round.address).unwrap().into_shared(),
@@ -148,7 +146,7 @@ impl Source {
     }
 
     fn replace_by_clone(&mut self) {
-        match_source!(self, tx => *tx = tx.clone(), _ => {});
+        match_source!(self, tx => *tx = tx.new_lane(), _ => {});
     }
 
     fn wait_for_end(&mut self, is_async: bool) {
@@ -227,7 +225,7 @@ impl Caller<'_> {
                     source.replace_by_clone();
                     self.attempt(nth, |message| source.send(message, is_async));
                     if let Source::Sender(tx) = &source {
-                        assert_eq!(tx.clone().len(), 0, "a new clone has messages");
+                        assert_eq!(tx.new_lane().len(), 0, "a new clone has messages");
                     }
                 }
             }
@@ -270,7 +268,7 @@ pub(super) fn job<'a>(
         Handle::SharedBroadcaster => Some(Source::SharedBroadcaster(shared.broadcaster.clone())),
         _ if age == Age::New => None,
         Handle::Sender if matches!(action, Action::Clone | Action::Drop) => {
-            Some(Source::Sender(shared.original.clone()))
+            Some(Source::Sender(shared.original.new_lane()))
         }
         _ => Some(Source::new(round, handle).unwrap()),
     };

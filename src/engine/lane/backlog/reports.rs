@@ -27,7 +27,7 @@ impl LaneView {
             source: LaneSource::of(lane),
             counts,
             kept_slots: counts.depth(),
-            capacity: lane.sender_capacity(),
+            capacity: lane.capacity(),
         }
     }
 }

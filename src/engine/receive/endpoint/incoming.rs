@@ -33,6 +33,13 @@ impl Incoming {
         self.state().has_bell()
     }
 
+    /// Sets `ORDERED`, if this is the lane of a `Sender`. An outbox has an order of its own.
+    pub(super) fn set_lane_ordered(&self) {
+        if let Some(lane) = self.lane().filter(|lane| lane.target_log().is_none()) {
+            lane.state().set_ordered(true);
+        }
+    }
+
     /// Returns how many entries it can have in the overflow queue, without its end.
     pub(super) fn runs_max(&self) -> usize {
         self.lane().map_or(1, |lane| lane.capacity())

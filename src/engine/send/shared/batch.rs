@@ -45,7 +45,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     {
         let mut batch = SharedBatch::new(self, values);
         while let Some(value) = batch.send_available() {
-            batch = batch.count(SharedSending::new(self, value, false).await)?;
+            batch = batch.count(SharedSending::new(self, value).await)?;
         }
         if batch.sent == 0 {
             cooperative(async {}).await;
@@ -81,8 +81,9 @@ impl<'a, T: Send + 'static, I: Iterator<Item = T>> SharedBatch<'a, T, I> {
             return;
         }
         let count = wanted.min(state.available()) as usize;
-        let flags = state.publish_all(self.taken.drain(..count));
+        let (flags, deferred) = state.publish_all(self.taken.drain(..count));
         let refused = self.queue.finish_publish(state, flags, count);
+        self.queue.shard().run_deferred(deferred);
         self.sent += count - refused.len();
         // The lane is closed then, so the caller's send fails.
         refused.into_iter().rev().for_each(|error| self.taken.push_front(error.value));

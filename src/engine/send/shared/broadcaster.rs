@@ -34,14 +34,15 @@ use crate::engine::send::group::Group;
 ///
 /// # Order
 ///
-/// Messages get their sequence numbers in the order of the calls. For a task, the first poll of the future counts as
-/// the call.
+/// Messages get their sequence numbers in the order in which they enter the lane. So if a call has returned before
+/// another one begins, the first has the lower number. Free slots are granted in the order of the calls, but calls that
+/// overlap can change places: a task writes its value only when it is polled.
 ///
 /// # Blocking
 ///
 /// The lock is held while a value is written, never while a thread waits or user code runs. A slot is free when the
 /// slowest member has read its message, or has [skipped](Group::subscribe_skipping) it. While the lane is full, the
-/// values of waiting calls stand in a queue. While a call waits for its sequence number, all later calls wait, too.
+/// calls wait in a queue. While a call waits for its sequence number, all later calls wait, too.
 ///
 /// # Memory
 ///
@@ -144,16 +145,20 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
     ///
     /// # Cancel safety
     ///
-    /// A future that is dropped while it waits in the queue may have sent the value. Otherwise it drops the value.
-    /// [`SharedSending::into_inner`] tells, and returns a value that was not sent. In a `select!`, use
-    /// [`reserve_async`](Self::reserve_async).
+    /// A future that is dropped before it is ready has not sent the value, and drops it. [`SharedSending::into_inner`]
+    /// returns the value instead.
+    ///
+    /// # Deadlocks
+    ///
+    /// A future that has waited keeps its slot until it is polled again, or dropped. If such futures have all slots, each
+    /// further call waits for them.
     ///
     /// # Errors
     ///
     /// If the broadcaster is [closed](Self#closing). The error returns the value.
     #[inline]
     pub fn send_async(&self, value: T) -> SharedSending<'_, T> {
-        SharedSending::new(&self.lane.queue, value, false)
+        SharedSending::new(&self.lane.queue, value)
     }
 
     /// Sends a value to all members and returns its sequence number; the task waits for the number.
@@ -167,7 +172,7 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
     ///
     /// If the broadcaster is [closed](Self#closing) before the value has its number. The error returns the value.
     pub fn send_stamped_async(&self, value: T) -> SharedStamping<'_, T> {
-        SharedStamping(SharedSending::new(&self.lane.queue, value, true))
+        SharedStamping::new(&self.lane.queue, value)
     }
 
     /// Sends all values in order, and returns how many; waits while the lane is full.

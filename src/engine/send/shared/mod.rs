@@ -5,7 +5,8 @@
 //! ```
 //!
 //! A call writes its value into the lane if no other value waits and the lane has a free slot. Otherwise the value goes
-//! into the queue, and the call waits for the outcome.
+//! into the queue, and the call waits for the outcome. A task's plain send can be cancelled, so it keeps its value: it
+//! queues for a slot, as a permit does. A thread does not, since the slot would stay empty until the thread runs again.
 //!
 //! **Flushing.** While values are queued, the lane's parker has a waker that flushes the queue. So the thread that
 //! frees a slot, or that assigns the awaited sequence number, flushes at once. It does not matter when the thread of
@@ -32,7 +33,7 @@
 //! - [`owner`], [`request`], [`state`], [`queue`]: the lane, the calls that wait, their lock, and the flush.
 //! - [`queued`], [`future`]: how a thread and a task wait in the queue.
 //! - [`slots`], [`batch`], [`handle`]: reserving, batches, and all that the two handles share.
-//! - [`sender`], [`permit`], [`broadcaster`]: the public types.
+//! - [`sender`], [`weak`], [`permit`], [`broadcaster`]: the public types.
 
 mod batch;
 mod broadcaster;
@@ -46,8 +47,10 @@ mod request;
 mod sender;
 mod slots;
 mod state;
+mod weak;
 
 pub use broadcaster::SharedBroadcaster;
 pub use future::{SharedSending, SharedStamping};
 pub use permit::{OwnedPermit, PermitIterator, SharedPermit};
 pub use sender::SharedSender;
+pub use weak::WeakSender;

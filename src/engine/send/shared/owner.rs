@@ -13,7 +13,7 @@ impl<T: Send + 'static> LaneOwner<T> {
     #[inline(always)]
     pub(super) fn writer(&self) -> &Writer<T> {
         match self {
-            Self::Sender(sender) => &sender.lane.writer,
+            Self::Sender(sender) => &sender.writer,
             Self::Broadcaster(broadcaster) => &broadcaster.writer,
         }
     }
@@ -21,7 +21,7 @@ impl<T: Send + 'static> LaneOwner<T> {
     #[inline(always)]
     pub(super) fn writer_mut(&mut self) -> &mut Writer<T> {
         match self {
-            Self::Sender(sender) => &mut sender.lane.writer,
+            Self::Sender(sender) => &mut sender.writer,
             Self::Broadcaster(broadcaster) => &mut broadcaster.writer,
         }
     }

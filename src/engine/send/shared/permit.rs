@@ -59,7 +59,7 @@ impl<T: Send + 'static> SharedSender<T> {
 
     /// Reserves a free slot for a value that is not there yet; the task waits while the lane is full.
     ///
-    /// This is the way to send from a branch of `select!`: if another branch is taken, nothing was sent or lost.
+    /// In a branch of `select!`, this keeps the value: if another branch is taken, nothing was sent or dropped.
     ///
     /// If the future is forgotten (`std::mem::forget`), the slot that it was waiting for stays reserved.
     ///
@@ -251,7 +251,13 @@ impl<T: Send + 'static> SharedPermit<'_, T> {
     ///
     /// If the sender was [closed](SharedSender#closing) since the slot was reserved. The error returns the value.
     pub fn send(self, value: T) -> Result<(), SendError<T>> {
-        self.0.send(value)
+        self.0.send(None, value)
+    }
+
+    /// Sends a value with the hash of its key, for the members that read keys.
+    #[cfg(feature = "net")]
+    pub(crate) fn send_keyed(self, key: Option<u64>, value: T) -> Result<(), SendError<T>> {
+        self.0.send(key, value)
     }
 }
 
@@ -296,7 +302,7 @@ impl<T: Send + 'static> OwnedPermit<T> {
     /// If the sender was [closed](SharedSender#closing) since the slot was reserved. The error returns the value.
     pub fn send(mut self, value: T) -> Result<SharedSender<T>, SendError<T>> {
         let sender = self.take_sender();
-        Slots::kept(&sender.lane.queue, 1).send(value)?;
+        Slots::kept(&sender.lane.queue, 1).send(None, value)?;
         Ok(sender)
     }
 

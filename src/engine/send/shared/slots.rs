@@ -1,6 +1,7 @@
 //! Free slots of a shared lane that a call has reserved, or waits for.
 
 use std::future::poll_fn;
+use std::task::{Context, Poll};
 
 use super::queue::{Locked, Place, SharedQueue};
 use super::request::{Effects, Request};
@@ -44,12 +45,12 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
         // The call takes its place before the task yields. Otherwise later calls would pass it.
         let (asked, mut budget) = (Self::ask(queue, count), ThreadBudget::default());
         poll_fn(|cx| budget.poll_proceed(cx)).await;
-        let Ok(Self { place: Some(place), .. }) = &asked else {
+        let Ok(slots) = &asked else {
             budget.spend();
             return asked;
         };
         let mut task_wait = TaskWait::default();
-        let waited = poll_fn(|cx| queue.poll(place, &mut task_wait, cx)).await;
+        let waited = poll_fn(|cx| slots.poll(&mut task_wait, cx)).await;
         budget.spend();
         asked?.finish_wait(waited)
     }
@@ -68,10 +69,28 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
 
     /// Reserves the slots, or has the call wait for them in the queue.
     fn ask(queue: &'a Arc<SharedQueue<T>>, count: usize) -> Result<Self, SendError<()>> {
-        Ok(Self::take(queue, count)?.unwrap_or_else(|state| {
-            let count = count as u64;
-            Self { queue, count, place: Some(queue.enqueue(state, Request::Reserve(count), false)) }
-        }))
+        Ok(Self::take(queue, count)?
+            .unwrap_or_else(|state| Self::enqueue(queue, state, count as u64)))
+    }
+
+    /// Has a call wait for slots in the queue, and releases the lock.
+    pub(super) fn enqueue(
+        queue: &'a Arc<SharedQueue<T>>,
+        state: Locked<'_, T>,
+        count: u64,
+    ) -> Self {
+        Self { queue, count, place: Some(queue.enqueue(state, Request::Reserve(count), false)) }
+    }
+
+    /// Is ready when the call has its slots. Fails if the engine is closed.
+    pub(super) fn poll(
+        &self,
+        task_wait: &mut TaskWait,
+        cx: &Context<'_>,
+    ) -> Poll<Result<(), Unfinished>> {
+        self.place
+            .as_ref()
+            .map_or(Poll::Ready(Ok(())), |place| self.queue.poll(place, task_wait, cx))
     }
 
     /// Reserves the slots if they are there now, and no other call waits. Otherwise returns the locked queue.
@@ -95,6 +114,9 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
     }
 
     fn finish_wait(mut self, waited: Result<(), Unfinished>) -> Result<Self, SendError<()>> {
+        if self.place.is_none() {
+            return Ok(self);
+        }
         let mut state = self.queue.lock();
         if state.detect_close() || waited.is_err() {
             return Err(state.send_error(()));
@@ -114,15 +136,33 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
     }
 
     /// Sends a value into the only slot, ahead of the calls that wait for slots of their own.
-    pub(super) fn send(self, value: T) -> Result<(), SendError<T>> {
+    pub(super) fn send(self, key: Option<u64>, value: T) -> Result<(), SendError<T>> {
+        let mut state = lock_without_awaited_seq(self.queue);
+        if let Some(writer) = state.writer().filter(|_| key.is_some()) {
+            writer.producer.set_key(key);
+        }
+        self.send_locked(state, value)
+    }
+
+    /// Sends a value into the only slot, whose wait has ended. Returns the value, and gives the slot back, if another
+    /// call waits for its sequence number: a poll must not wait for that.
+    pub(super) fn try_send(self, value: T) -> Result<Result<(), SendError<T>>, T> {
+        let state = self.queue.lock();
+        if state.awaits_any_seq() {
+            drop(state);
+            return Err(value);
+        }
+        Ok(self.send_locked(state, value))
+    }
+
+    fn send_locked(self, mut state: Locked<'_, T>, value: T) -> Result<(), SendError<T>> {
         let queue = self.queue;
-        let mut state = lock_without_awaited_seq(queue);
         self.keep();
         state.reserved -= 1;
 
         let is_waited_for = !state.is_idle();
-        let sent = match state.publish(value) {
-            Ok(flags) => queue.finish_send(state, flags),
+        let sent = match state.push(value) {
+            Ok(()) => queue.publish(state),
             // Only a closed lane has lost its free slots.
             Err(value) => Err({ state }.send_error(value)),
         };
@@ -137,9 +177,6 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
 /// it assigned first: a permit must not wait for the user's next pass, or for the thread that flushes.
 fn lock_without_awaited_seq<T: Send + 'static>(queue: &Arc<SharedQueue<T>>) -> Locked<'_, T> {
     let (mut state, mut backoff) = (queue.lock(), Backoff::default());
-    if state.has_deferred() {
-        state = queue.send_deferred(state);
-    }
     while state.awaits_any_seq() && !state.detect_close() {
         state.waiting_permits += 1;
         let mut effects = Effects::new();

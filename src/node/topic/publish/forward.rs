@@ -59,7 +59,7 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
         for (seq, message) in batch.drain(..) {
             let wrapped =
                 message.map(|it| U::wrap(&topic.core.id, Label { seq, repeats: 0 }, None, it));
-            if !wrapped.is_some_and(|it| push(sender, address, it)) {
+            if !wrapped.is_some_and(|it| push(sender, it)) {
                 address.add_missed(1);
             }
         }

@@ -80,7 +80,7 @@ pub(in crate::node::topic) fn sink<T: Message, U: Wrap<T>>(sender: Sender<U>) ->
 
 impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
     fn new_lane(&self) -> Box<dyn Sink> {
-        sink(self.0.with_new_lane())
+        sink(Sender::join_or_closed(&self.0.address()))
     }
 
     fn wait_for_slot(&mut self) -> InlineFuture<'_, Option<()>, S16> {

@@ -73,7 +73,7 @@ fn a_continuation_may_use_the_engine() {
                 let again = engine.clone();
                 drop(engine.marker().submit_then(move |outcome| {
                     let number = outcome.unwrap();
-                    let mut other = tx.clone();
+                    let mut other = tx.new_lane();
                     assert!(other.send_stamped(left).unwrap() > number);
                     assert!(again.marker().mark().unwrap() > number);
                     assert!(again.marker().submit().wait().unwrap() > number);

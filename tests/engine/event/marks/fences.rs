@@ -99,7 +99,7 @@ fn every_kind_of_sender_can_be_fenced() {
             let mut member = group.subscribe();
             let mut rx = engine.options::<u64>().capacity(8).inbox(1).receiver().unwrap();
             let mut tx = engine.sender(&rx.address()).unwrap();
-            let mut clone = tx.clone();
+            let mut clone = tx.new_lane();
             let shared = engine.sender(&rx.address()).unwrap().into_shared();
             let mut all = group.broadcaster();
             let mut out = engine.outbox();

@@ -32,7 +32,7 @@ fn tasks_ask_and_answer_on_any_executor() {
                     }
                 })];
                 for client in 0..8 {
-                    let (mut ask, engine) = (ask.clone(), engine.clone());
+                    let (mut ask, engine) = (ask.new_lane(), engine.clone());
                     jobs.push(job(async move {
                         let mut last = seq(0);
                         for nth in 0..50 {

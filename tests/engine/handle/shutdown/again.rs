@@ -68,7 +68,7 @@ fn a_destructor_may_close_the_engine() {
                 let closed = Arc::new(AtomicUsize::new(0));
                 let value = || Closer { place: place.clone(), closed: closed.clone() };
                 let (mut tx, mut rx) = engine.channel();
-                let shared = tx.clone().into_shared();
+                let shared = tx.new_lane().into_shared();
                 tx.send(value()).unwrap();
                 shared.send(value()).unwrap();
                 match at {
@@ -109,7 +109,7 @@ fn a_waker_may_close_the_engine() {
             let mut empty = engine.receiver::<u32>();
             let (mut full, _unread) = engine.channel();
             while full.try_send(0).is_ok() {}
-            let shared = full.clone().into_shared();
+            let shared = full.new_lane().into_shared();
             while shared.try_send(0).is_ok() {}
             let (clock, found) = (engine.clock(), Place::default());
             let closer = Arc::new(Closer { place: found.clone(), closed: closed.clone() });
@@ -164,8 +164,8 @@ fn a_hook_may_close_the_engine() {
         };
         let engine = Engine::builder().drive(Drive::manual(hook)).build().unwrap();
         let (mut tx, mut rx) = engine.channel();
-        let mut other = tx.clone();
-        let shared = tx.clone().into_shared();
+        let mut other = tx.new_lane();
+        let shared = tx.new_lane().into_shared();
         tx.send(1).unwrap();
         place.set(engine.clone()).ok();
         // Another end is parked, so this calls the hook.
@@ -225,7 +225,7 @@ fn ends_that_join_a_closed_engine_leave_nothing_behind() {
         for _ in 0..100 {
             let (mut tx, mut rx) = engine.channel::<Arc<()>>();
             assert!(tx.send(token.clone()).is_err());
-            assert!(tx.clone().into_shared().send(token.clone()).is_err());
+            assert!(tx.new_lane().into_shared().send(token.clone()).is_err());
             assert!(rx.recv().is_err());
             let mut member = group.subscribe();
             let mut all = group.broadcaster();

@@ -153,8 +153,8 @@ fn blocked_tasks_learn_of_the_close_by_hand() {
         let (mut first, rx) = engine.channel::<u32>();
         let mut out = engine.outbox();
         let to = out.add(&rx.address()).unwrap();
-        let mut tx = first.clone();
-        let shared = first.clone().into_shared();
+        let mut tx = first.new_lane();
+        let shared = first.new_lane().into_shared();
         first.send(0).unwrap();
         engine.pass();
         let mut sending: std::pin::Pin<Box<dyn Future<Output = Option<u32>> + Send>> = match way {
@@ -219,7 +219,7 @@ fn a_send_behind_a_missing_number_is_refused_at_once() {
     to_the_end(|| {
         let engine = by_hand_with(1, 1);
         let (mut first, mut rx) = engine.channel();
-        let shared = first.clone().into_shared();
+        let shared = first.new_lane().into_shared();
         first.send(0).unwrap();
         engine.run_until_idle();
         let (waker, woken) = counter();

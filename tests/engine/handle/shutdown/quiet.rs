@@ -18,12 +18,12 @@ fn chains_of_messages_end_before_the_close() {
             let engine = Engine::builder().drive(drive).build().unwrap();
             let (senders, receivers): (Vec<Sender<u32>>, Vec<_>) =
                 (0..WORKERS).map(|_| engine.channel()).unzip();
-            let mut first = senders[0].clone();
+            let mut first = senders[0].new_lane();
             let mut progress = Vec::new();
             let workers: Vec<_> = (receivers.into_iter().enumerate())
                 .map(|(index, mut rx)| {
                     progress.push(rx.progress());
-                    let mut next = senders[(index + 1) % WORKERS].clone();
+                    let mut next = senders[(index + 1) % WORKERS].new_lane();
                     thread::spawn(move || {
                         let mut ended = 0;
                         for (_, n) in rx.messages() {
@@ -52,7 +52,7 @@ fn a_busy_engine_closes_in_time() {
         let engine = Engine::new();
         let (mut tx, mut rx) = engine.channel();
         let progress = rx.progress();
-        let mut again = tx.clone();
+        let mut again = tx.new_lane();
         tx.send(()).unwrap();
         let worker = thread::spawn(move || {
             while rx.recv().is_ok() && again.send(()).is_ok() {}

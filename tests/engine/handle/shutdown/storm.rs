@@ -85,7 +85,7 @@ fn work<L: Live, W: Copy + Default + Send + Sync + 'static>(engine: &Engine, see
         let mut out = engine.outbox();
         let to = out.add(&rx.address());
         let to_all = out.add_group(&group).unwrap();
-        let shared = tx.clone().into_shared();
+        let shared = tx.new_lane().into_shared();
         let count = 1 + random.u64(..8);
         let readers = [(rx, random.u64(..6)), (member, random.u64(..6)), (other, random.u64(..6))]
             .map(|(rx, way)| thread::spawn(move || read(rx, way, count)));

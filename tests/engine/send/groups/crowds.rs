@@ -13,11 +13,12 @@ use mainspring::{
 use crate::support::channels::read_all;
 use crate::support::executors::{now_or_never, poll_until_asleep};
 use crate::support::{by_hand_with, engines, repeats};
+use crate::support::lanes::lanes;
 
 #[test]
 fn a_member_counts_and_finds_the_message_of_each_rare_broadcaster() {
     let room = Engine::new().group();
-    let (mut member, mut speakers) = (room.subscribe(), vec![room.broadcaster(); 300]);
+    let (mut member, mut speakers) = (room.subscribe(), lanes![room.broadcaster(); 300]);
     for (line, speaker) in speakers.iter_mut().enumerate() {
         speaker.send(line).unwrap();
         assert_eq!((member.len(), read_all(&mut member)), (1, vec![line]));
@@ -94,7 +95,7 @@ fn a_member_that_is_behind_in_several_groups_gets_one_order() {
             let feed = &mut feeds[random.usize(..4)];
             match random.u8(..40) {
                 0 => read(random.usize(..20)),
-                1 => *feed = feed.clone(),
+                1 => *feed = feed.new_lane(),
                 2 | 3 => {
                     assert!(feed.group().leave(&address) && feed.group().join(&address).is_ok());
                 }
@@ -113,7 +114,7 @@ fn a_member_that_is_behind_in_several_groups_gets_one_order() {
 /// Sends pictures, and returns how many the lane has kept at most.
 fn kept_at_most(viewers: usize, mut feed: Broadcaster<Arc<()>>, is_shared: bool) -> usize {
     let mut viewers = Vec::from_iter((0..viewers).map(|_| feed.group().subscribe()));
-    let (shared, picture) = (feed.clone().into_shared(), Arc::new(()));
+    let (shared, picture) = (feed.new_lane().into_shared(), Arc::new(()));
     let round = |_| {
         if is_shared { shared.send(picture.clone()) } else { feed.send(picture.clone()) }.unwrap();
         viewers.iter_mut().for_each(|viewer| drop(viewer.recv().unwrap()));
@@ -160,7 +161,7 @@ fn runs_and_batches_span_the_rings_of_a_lane() {
         let (mut random, engine) =
             (fastrand::Rng::with_seed(seed), Engine::builder().capacity(128).build().unwrap());
         let (mut tx, mut rx) = engine.channel::<[u64; 64]>();
-        let (shared, mut feed) = (tx.clone().into_shared(), engine.group().broadcaster());
+        let (shared, mut feed) = (tx.new_lane().into_shared(), engine.group().broadcaster());
         feed.group().join(&rx.address()).unwrap();
         let (mut sent, mut received) = (0, Vec::new());
         for most in (1..40).chain([60; 30]) {
@@ -274,7 +275,7 @@ fn a_task_does_not_park_after_the_end_of_its_last_sender() {
     let (sender, mut member) = engine.channel();
     let mut speaker = engine.group().broadcaster();
     speaker.group().join(&member.address()).unwrap();
-    let silent = sender.clone();
+    let silent = sender.new_lane();
     speaker.send(1).unwrap();
     let _group = speaker.group().clone();
     drop((sender, speaker));

@@ -116,7 +116,7 @@ fn the_rest_of_a_broadcaster_comes_behind_a_backlog() {
     let group = engine.group();
     let mut members: Vec<Receiver<u64>> = (0..3).map(|_| group.subscribe()).collect();
     let mut first = group.broadcaster();
-    let mut second = first.clone();
+    let mut second = first.new_lane();
     let mut alone = engine.sender(&members[1].address()).unwrap();
     engine.run_until_idle();
     for value in 0..2 {

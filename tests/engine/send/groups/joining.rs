@@ -303,7 +303,7 @@ fn a_member_closes_with_the_last_broadcaster_and_not_before_the_first() {
     engine.run_until_idle();
     assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
     let first = group.broadcaster();
-    let mut second = first.clone();
+    let mut second = first.new_lane();
     drop(first);
     engine.run_until_idle();
     assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
@@ -332,10 +332,10 @@ fn broadcasters_come_and_go() {
         let all = group.broadcaster();
         let counted = thread::scope(|scope| {
             for author in 0..2 {
-                let mut all = all.clone();
+                let mut all = all.new_lane();
                 scope.spawn(move || {
                     for round in 0..ROUNDS {
-                        let next = all.clone();
+                        let next = all.new_lane();
                         all.send(author * ROUNDS + round).unwrap();
                         all = next;
                     }

@@ -153,7 +153,7 @@ fn a_sender_keeps_its_order_as_a_broadcaster() {
         let engine = by_hand_with(4, 1);
         let group = engine.group();
         let (mut filler, mut old) = engine.channel();
-        let mut sender = filler.clone();
+        let mut sender = filler.new_lane();
         let mut member = group.subscribe();
         if is_member {
             group.join(&old.address()).unwrap();

@@ -115,7 +115,7 @@ fn a_sender_without_a_receiver_becomes_a_broadcaster() {
     engine.run_until_idle();
     let group = engine.group();
     let mut member = group.subscribe();
-    let mut all = sender.clone().into_broadcaster(&group).unwrap();
+    let mut all = sender.new_lane().into_broadcaster(&group).unwrap();
     all.send(1).unwrap();
     let (done, wait) = channel();
     let passes = engine;

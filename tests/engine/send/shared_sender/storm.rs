@@ -136,7 +136,7 @@ fn play(seed: u64, drive: Drive, end: End) {
     let builder = Engine::builder().capacity(capacity).inbox(inbox).drive(drive);
     let engine = builder.timestamps(random.u64(..3) == 0).build().unwrap();
     let (tx, mut rx) = engine.channel();
-    let (mut other, shared) = (tx.clone(), tx.into_shared());
+    let (mut other, shared) = (tx.new_lane(), tx.into_shared());
     let stop_at = 50 + random.u64(..200);
     let authors: Vec<_> = (0..AUTHORS)
         .map(|author| {

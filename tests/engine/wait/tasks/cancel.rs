@@ -104,7 +104,7 @@ fn a_dropped_send_has_not_sent() {
         to_the_end(move || {
             let engine = Engine::builder().capacity(1).inbox(1).build().unwrap();
             let (mut tx, mut rx) = engine.channel::<u64>();
-            let mut stamps = tx.clone();
+            let mut stamps = tx.new_lane();
             let mut out = engine.outbox();
             let to = out.add(&rx.address()).unwrap();
             let jobs = vec![
@@ -217,7 +217,7 @@ fn a_dropped_future_leaves_no_waker_and_delays_no_other_wait() {
         sleeps_and_goes!(merge.recv_event_async());
         assert_eq!(unread.recv().map(|(_, n)| n), Ok(0));
         // Published, then dropped: no pass can assign its number meanwhile.
-        let mut stamps = full.clone();
+        let mut stamps = full.new_lane();
         full.send_stamped(2).unwrap();
         parts::hold_shard(&unread.address(), || {
             sleeps_and_goes!(stamps.send_stamped_async(3));

@@ -122,7 +122,7 @@ fn a_poisoned_engine_wakes_every_task() {
             let mut merge = Merge::new([merged]).unwrap();
             let (mut behind_tx, mut behind) = engine.channel::<u64>();
             let (mut full, mut unread) = engine.channel::<u64>();
-            let mut stamps = full.clone();
+            let mut stamps = full.new_lane();
             let group = engine.group::<u64>();
             let _member = group.subscribe();
             let mut all = group.broadcaster();

@@ -93,7 +93,7 @@ fn a_sender_is_used_again() {
             // This fills the outbox's lane.
             out.send(to, 1).unwrap();
             poll_and_forget(Box::pin(out.send_async(to, 92)), &waker);
-            let mut full = tx.clone();
+            let mut full = tx.new_lane();
             // Published, and forgotten before it has its number.
             parts::hold_shard(&rx.address(), || {
                 poll_and_forget(full.send_stamped_async(2), &waker);
@@ -169,7 +169,7 @@ fn a_held_value_is_dropped_once() {
                 let drops = Drops::default();
                 let engine = by_hand_with(4, 1);
                 let (mut tx, rx) = engine.channel();
-                let mut first = tx.clone();
+                let mut first = tx.new_lane();
                 first.send(drops.value()).unwrap();
                 engine.run_until_idle();
                 let (waker, _count) = counter();

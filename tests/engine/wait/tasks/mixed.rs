@@ -24,7 +24,7 @@ fn threads_and_tasks_share_channels() {
             let (mut ask, mut asked) = engine.channel::<u64>();
             let (mut answer, mut answers) = engine.channel::<u64>();
             let (mut late, mut both) = engine.channel::<u64>();
-            let mut early = late.clone();
+            let mut early = late.new_lane();
             let asks = thread::spawn(move || {
                 for n in 0..EACH {
                     ask.send(n).unwrap();

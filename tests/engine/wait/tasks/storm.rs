@@ -61,7 +61,7 @@ async fn write(mut tx: Sender<Letter>, author: usize, mut random: Rng) {
             4 => {
                 // A new lane for the rest: the earlier letters get their numbers first.
                 tx.send_stamped_async(letter).await.unwrap();
-                let next = tx.clone();
+                let next = tx.new_lane();
                 drop(std::mem::replace(&mut tx, next));
             }
             _ => {

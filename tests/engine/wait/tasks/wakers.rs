@@ -28,7 +28,7 @@ struct Ends {
 impl Ends {
     fn new(engine: &Engine) -> Self {
         let (tx, rx) = engine.channel();
-        let mut full = tx.clone();
+        let mut full = tx.new_lane();
         full.send(0).unwrap();
         Self { engine: engine.clone(), senders: vec![tx, full], receivers: vec![rx], acts: 0 }
     }
@@ -182,7 +182,7 @@ fn a_waker_that_panics_harms_no_other() {
                 drop(waits);
 
                 // Three senders to a receiver that goes.
-                let mut senders: Vec<_> = (0..3).map(|_| tx.clone()).collect();
+                let mut senders: Vec<_> = (0..3).map(|_| tx.new_lane()).collect();
                 senders.iter_mut().for_each(|tx| tx.send(7).unwrap());
                 let mut waits: Vec<_> = senders.iter_mut().map(|tx| tx.send_async(8)).collect();
                 sleep_all(&mut waits, waker);

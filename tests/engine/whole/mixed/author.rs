@@ -192,7 +192,7 @@ impl Author<'_> {
     /// Ends a sender by a drop or a fence. The gate opens after its last message.
     fn replace_a_sender(&mut self) {
         let (marker, to) = (self.world.engine.marker(), self.rng.usize(..3));
-        let next = (self.world.ids.fetch_add(1, SeqCst), self.senders[to].1.clone());
+        let next = (self.world.ids.fetch_add(1, SeqCst), self.senders[to].1.new_lane());
         let (_, mut tx) = std::mem::replace(&mut self.senders[to], next);
         let (sources, last) = ([tx.source()], tx.stamped());
         let mut gate = marker.gate(&sources).unwrap();

@@ -234,7 +234,7 @@ impl<C: Cargo> SenderEnd for Sender<C> {
     }
 
     fn duplicate(&self) -> Box<dyn SenderEnd> {
-        Box::new(self.clone())
+        Box::new(self.new_lane())
     }
 
     fn source(&self) -> Source {

@@ -118,7 +118,7 @@ impl<'a> Author<'a> {
         match self.random.u64(..9) {
             0..3 => {
                 if let Ok(mut tx) = stage.engine.sender(&stage.addresses[to]) {
-                    let mut clone = tx.clone();
+                    let mut clone = tx.new_lane();
                     self.guest().send_all(&mut tx, to, count);
                     self.guest().send_all(&mut clone, to, count / 2);
                 }

@@ -92,7 +92,7 @@ fn write(
             0 => {
                 // Waits for the number of the last message, since the two handles have no common order.
                 all.stamped().ok();
-                all = all.clone();
+                all = all.new_lane();
             }
             1 => all.reclaim(),
             2..20 => {

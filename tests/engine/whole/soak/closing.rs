@@ -10,6 +10,7 @@ use mainspring::parts::WithInbox;
 use mainspring::{Engine, Reason, Receiver};
 
 use super::seed;
+use crate::support::lanes::lanes;
 
 const SENDERS: u64 = 3;
 /// Messages of one engine, about.
@@ -40,7 +41,7 @@ fn close(random: &mut Rng) {
     let (first, rx) = engine.channel::<Word>();
     let (there, moment) = (Arc::new(()), random.u64(..40_000));
     let twice = random.u64(..4) == 0;
-    let senders = vec![first; SENDERS as usize];
+    let senders = lanes![first; SENDERS as usize];
     let (sent, received) = thread::scope(|scope| {
         let sending: Vec<_> = (0..)
             .zip(senders)

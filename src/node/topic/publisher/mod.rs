@@ -1,4 +1,11 @@
 //! `Publisher`: broadcasts only while there is a subscriber.
+//!
+//! [`shared`] has its form for several threads, and [`call`] what the calls of both do.
+
+mod call;
+mod shared;
+
+pub use shared::SharedPublisher;
 
 use std::fmt;
 use std::hash::Hash;
@@ -7,15 +14,19 @@ use std::time::Duration;
 
 use super::state::TopicState;
 use crate::engine::key_hash::hash;
+use crate::engine::refuse_clone;
 use crate::node::codec::Message;
-use crate::sync::{Waiting, block_on_timeout};
-use crate::{Broadcaster, Permit, Reason, SendError, SendTimeoutError, Seq, TrySendError};
+use crate::{Broadcaster, SendError, SendTimeoutError, TrySendError};
+use call::{Call, Handle};
 
 /// Sends to all subscribers of a topic, but only while there is one. [`Topic::publisher`](super::Topic::publisher)
 /// creates it.
 ///
 /// A [`Broadcaster`] also accepts a message if there is no subscriber. A publisher waits for one, or gives the message
 /// back. That also holds if the last subscriber on another node goes at the moment of the call.
+///
+/// A publisher is not `Clone`, since it owns a lane. [`into_shared`](Self::into_shared) gives a handle whose clones have
+/// one order and one capacity, and [`new_lane`](Self::new_lane) gives a further publisher.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -40,6 +51,22 @@ impl<T: Message> Publisher<T> {
         Self { broadcaster: topic.group.cast().broadcaster(), topic }
     }
 
+    fn call(&mut self) -> Call<'_, T> {
+        Call { topic: &self.topic, handle: Handle::Own(&mut self.broadcaster) }
+    }
+
+    /// Creates another publisher to the same topic, with a lane and a capacity of its own.
+    ///
+    /// What this publisher has sent comes before all that the new one sends. For each request or short task, clone a
+    /// [`SharedPublisher`] instead.
+    #[doc(alias = "clone")]
+    #[must_use]
+    pub fn new_lane(&self) -> Self {
+        Self { topic: self.topic.clone(), broadcaster: self.broadcaster.new_lane() }
+    }
+
+    refuse_clone!();
+
     /// Drops the messages that all subscribers of this node have read, and that the node has taken for other nodes,
     /// without waiting for [further sends](Broadcaster#memory).
     ///
@@ -60,7 +87,7 @@ impl<T: Message> Publisher<T> {
     ///
     /// If the node has left, or the engine is closed. The error returns the value.
     pub fn send(&mut self, value: T) -> Result<(), SendError<T>> {
-        self.send_with(None, value)
+        self.call().send(None, value)
     }
 
     /// Sends a value to all subscribers, and in each [pool](super::SubscribeOptions::pool) to the worker that the key
@@ -77,7 +104,7 @@ impl<T: Message> Publisher<T> {
     ///
     /// If the node has left, or the engine is closed. The error returns the value.
     pub fn send_keyed(&mut self, key: &(impl Hash + ?Sized), value: T) -> Result<(), SendError<T>> {
-        self.send_with(Some(hash(key)), value)
+        self.call().send(Some(hash(key)), value)
     }
 
     /// Sends a value to all subscribers, and in each pool to the worker that the key selects; the task waits until
@@ -96,7 +123,7 @@ impl<T: Message> Publisher<T> {
         value: T,
     ) -> impl Future<Output = Result<(), SendError<T>>> + Send + use<'a, T, K> {
         let key = hash(key);
-        async move { self.send_from(Some(key), &mut Some(value)).await }
+        async move { self.call().send_async(Some(key), &mut Some(value)).await }
     }
 
     /// Sends a value to all subscribers if there is one, and in each pool to the worker that the key selects; the task
@@ -108,7 +135,7 @@ impl<T: Message> Publisher<T> {
     ///
     /// # Errors
     ///
-    /// [`NoMember`](Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
+    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
     /// closed. The error returns the value.
     pub fn send_keyed_or_return_async<'a, K: Hash + ?Sized>(
         &'a mut self,
@@ -116,7 +143,7 @@ impl<T: Message> Publisher<T> {
         value: T,
     ) -> impl Future<Output = Result<(), SendError<T>>> + Send + use<'a, T, K> {
         let key = hash(key);
-        async move { send(&self.topic, self.broadcaster.reserve_async().await, Some(key), value) }
+        async move { self.call().offer_async(Some(key), &mut Some(value)).await }
     }
 
     /// Sends a value to all subscribers, and in each pool to the worker that the key selects, if there is a subscriber
@@ -131,18 +158,7 @@ impl<T: Message> Publisher<T> {
         key: &(impl Hash + ?Sized),
         value: T,
     ) -> Result<(), TrySendError<T>> {
-        self.try_send_with(Some(hash(key)), value)
-    }
-
-    #[inline]
-    fn send_with(&mut self, key: Option<u64>, mut value: T) -> Result<(), SendError<T>> {
-        loop {
-            match send(&self.topic, self.broadcaster.reserve(), key, value) {
-                Err(error) if error.reason == Reason::NoMember => value = error.value,
-                sent => return sent,
-            }
-            arrival(&self.topic).wait();
-        }
+        self.call().try_offer(Some(hash(key)), value)
     }
 
     /// Sends a value to all subscribers; the task waits until there is one, and while the lane is full.
@@ -166,7 +182,7 @@ impl<T: Message> Publisher<T> {
     ///
     /// If the node has left, or the engine is closed. The error returns the value.
     pub async fn send_async(&mut self, value: T) -> Result<(), SendError<T>> {
-        self.send_from(None, &mut Some(value)).await
+        self.call().send_async(None, &mut Some(value)).await
     }
 
     /// Sends a value to all subscribers; waits for a subscriber and a free slot, but no longer than `timeout`.
@@ -188,15 +204,7 @@ impl<T: Message> Publisher<T> {
     ///
     /// If the time is up, the node has left, or the engine is closed. The error returns the value.
     pub fn send_timeout(&mut self, value: T, timeout: Duration) -> Result<(), SendTimeoutError<T>> {
-        let mut value = match self.try_send(value) {
-            Ok(()) => return Ok(()),
-            Err(error) => Some(error.into_inner()),
-        };
-        let sent = block_on_timeout(timeout, self.send_from(None, &mut value));
-        match sent {
-            Some(sent) => Ok(sent?),
-            None => Err(SendTimeoutError::Timeout(value.expect("a wait leaves the value"))),
-        }
+        self.call().send_timeout(value, timeout)
     }
 
     /// Sends a value to all subscribers if there is one; waits while the lane is full.
@@ -207,10 +215,10 @@ impl<T: Message> Publisher<T> {
     ///
     /// # Errors
     ///
-    /// [`NoMember`](Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
+    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
     /// closed. The error returns the value.
     pub fn send_or_return(&mut self, value: T) -> Result<(), SendError<T>> {
-        send(&self.topic, self.broadcaster.reserve(), None, value)
+        self.call().offer(None, value)
     }
 
     /// Sends a value to all subscribers if there is one; the task waits while the lane is full.
@@ -221,10 +229,10 @@ impl<T: Message> Publisher<T> {
     ///
     /// # Errors
     ///
-    /// [`NoMember`](Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
+    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
     /// closed. The error returns the value.
     pub async fn send_or_return_async(&mut self, value: T) -> Result<(), SendError<T>> {
-        send(&self.topic, self.broadcaster.reserve_async().await, None, value)
+        self.call().offer_async(None, &mut Some(value)).await
     }
 
     /// Sends a value to all subscribers, if there is one and the lane has a free slot now.
@@ -247,69 +255,7 @@ impl<T: Message> Publisher<T> {
     /// [`NoMember`](TrySendError::NoMember) if there is no subscriber, and [`Full`](TrySendError::Full) if the lane is
     /// full. Another variant if the node has left, or the engine is closed. The error returns the value.
     pub fn try_send(&mut self, value: T) -> Result<(), TrySendError<T>> {
-        self.try_send_with(None, value)
-    }
-
-    fn try_send_with(&mut self, key: Option<u64>, value: T) -> Result<(), TrySendError<T>> {
-        match self.broadcaster.try_reserve() {
-            Ok(permit) => Ok(send(&self.topic, Ok(permit), key, value)?),
-            Err(TrySendError::Full(())) => Err(TrySendError::Full(value)),
-            Err(TrySendError::Fenced(())) => Err(TrySendError::Fenced(value)),
-            Err(_) => Err(TrySendError::Closed(value)),
-        }
-    }
-
-    /// Sends the value in `slot`. It stays there while the future waits.
-    async fn send_from(
-        &mut self,
-        key: Option<u64>,
-        slot: &mut Option<T>,
-    ) -> Result<(), SendError<T>> {
-        loop {
-            let permit = self.broadcaster.reserve_async().await;
-            match send(&self.topic, permit, key, slot.take().expect("there is a value")) {
-                Err(error) if error.reason == Reason::NoMember => *slot = Some(error.value),
-                sent => return sent,
-            }
-            arrival(&self.topic).await;
-        }
-    }
-}
-
-/// Waits for a subscriber, or for the end of the node or of the engine.
-///
-/// A nested executor never renews tokio's cooperative budget. That would stop a bare `select!`, but no `Waiting`.
-fn arrival(topic: &Arc<TopicState>) -> Waiting<()> {
-    let (topic, clock) = (topic.clone(), topic.core.engine.clock());
-    Waiting::new(async move {
-        tokio::select! {
-            () = topic.presence.arrival() => {}
-            _ = clock.reached(Seq::MAX) => {}
-        }
-    })
-}
-
-#[inline]
-fn send<T: Message>(
-    topic: &TopicState,
-    permit: Result<Permit<'_, T>, SendError<()>>,
-    key: Option<u64>,
-    value: T,
-) -> Result<(), SendError<T>> {
-    match (permit, topic.presence.hold(&topic.group)) {
-        (Ok(permit), Some(_guard)) => {
-            key.inspect(|&key| permit.set_key(key));
-            permit.send(value)
-        }
-        (Ok(_), None) => Err(SendError { value, reason: Reason::NoMember }),
-        (Err(error), _) => Err(SendError { value, reason: error.reason }),
-    }
-}
-
-impl<T: Message> Clone for Publisher<T> {
-    /// Creates a publisher to the same topic, on a lane of its own.
-    fn clone(&self) -> Self {
-        Self::new(self.topic.clone())
+        self.call().try_offer(None, value)
     }
 }
 

@@ -1,0 +1,139 @@
+//! One call of a publisher. It reserves a slot first, so that no subscriber's leave has to wait for a full lane.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::node::codec::Message;
+use crate::node::topic::state::TopicState;
+use crate::sync::{Waiting, block_on_timeout};
+use crate::{
+    Broadcaster, Permit, Reason, SendError, SendTimeoutError, Seq, SharedBroadcaster, SharedPermit,
+    TrySendError,
+};
+
+/// What a call borrows of its publisher. A key is the hash of the user's key.
+pub(super) struct Call<'a, T: Message> {
+    pub(super) topic: &'a Arc<TopicState>,
+    pub(super) handle: Handle<'a, T>,
+}
+
+pub(super) enum Handle<'a, T: Message> {
+    Own(&'a mut Broadcaster<T>),
+    Shared(&'a SharedBroadcaster<T>),
+}
+
+enum FreeSlot<'a, T: Message> {
+    Own(Permit<'a, T>),
+    Shared(SharedPermit<'a, T>),
+}
+
+impl<T: Message> Call<'_, T> {
+    /// Sends a value if there is a subscriber; waits while the lane is full.
+    #[inline(always)]
+    pub(super) fn offer(&mut self, key: Option<u64>, value: T) -> Result<(), SendError<T>> {
+        let slot = match &mut self.handle {
+            Handle::Own(own) => own.reserve().map(FreeSlot::Own),
+            Handle::Shared(shared) => shared.reserve().map(FreeSlot::Shared),
+        };
+        fill(self.topic, slot, key, value)
+    }
+
+    /// Sends a value if there is a subscriber, and the lane has a free slot now.
+    pub(super) fn try_offer(&mut self, key: Option<u64>, value: T) -> Result<(), TrySendError<T>> {
+        let slot = match &mut self.handle {
+            Handle::Own(own) => own.try_reserve().map(FreeSlot::Own),
+            Handle::Shared(shared) => shared.try_reserve().map(FreeSlot::Shared),
+        };
+        match slot {
+            Ok(slot) => Ok(fill(self.topic, Ok(slot), key, value)?),
+            Err(error) => Err(error.with_value(value)),
+        }
+    }
+
+    /// Sends a value if there is a subscriber. The value stays in its place while the task waits for a free slot.
+    pub(super) async fn offer_async(
+        &mut self,
+        key: Option<u64>,
+        value: &mut Option<T>,
+    ) -> Result<(), SendError<T>> {
+        let slot = match &mut self.handle {
+            Handle::Own(own) => own.reserve_async().await.map(FreeSlot::Own),
+            Handle::Shared(shared) => shared.reserve_async().await.map(FreeSlot::Shared),
+        };
+        fill(self.topic, slot, key, value.take().expect("there is a value"))
+    }
+
+    /// Sends a value; waits until there is a subscriber, and while the lane is full.
+    #[inline(always)]
+    pub(super) fn send(mut self, key: Option<u64>, mut value: T) -> Result<(), SendError<T>> {
+        loop {
+            match self.offer(key, value) {
+                Err(error) if error.reason == Reason::NoMember => value = error.value,
+                sent => return sent,
+            }
+            arrival(self.topic).wait();
+        }
+    }
+
+    /// Sends a value, which stays in its place while the task waits for a subscriber or a free slot.
+    pub(super) async fn send_async(
+        mut self,
+        key: Option<u64>,
+        value: &mut Option<T>,
+    ) -> Result<(), SendError<T>> {
+        loop {
+            match self.offer_async(key, value).await {
+                Err(error) if error.reason == Reason::NoMember => *value = Some(error.value),
+                sent => return sent,
+            }
+            arrival(self.topic).await;
+        }
+    }
+
+    pub(super) fn send_timeout(
+        mut self,
+        value: T,
+        timeout: Duration,
+    ) -> Result<(), SendTimeoutError<T>> {
+        let mut value = match self.try_offer(None, value) {
+            Ok(()) => return Ok(()),
+            Err(error) => Some(error.into_inner()),
+        };
+        match block_on_timeout(timeout, self.send_async(None, &mut value)) {
+            Some(sent) => Ok(sent?),
+            None => Err(SendTimeoutError::Timeout(value.expect("a wait leaves the value"))),
+        }
+    }
+}
+
+/// Waits for a subscriber, or for the end of the node or of the engine.
+///
+/// A nested executor never renews tokio's cooperative budget. That would stop a bare `select!`, but no `Waiting`.
+fn arrival(topic: &Arc<TopicState>) -> Waiting<()> {
+    let (topic, clock) = (topic.clone(), topic.core.engine.clock());
+    Waiting::new(async move {
+        tokio::select! {
+            () = topic.presence.arrival() => {}
+            _ = clock.reached(Seq::MAX) => {}
+        }
+    })
+}
+
+/// Sends a value into a slot, if there is a subscriber.
+#[inline(always)]
+fn fill<T: Message>(
+    topic: &TopicState,
+    slot: Result<FreeSlot<'_, T>, SendError<()>>,
+    key: Option<u64>,
+    value: T,
+) -> Result<(), SendError<T>> {
+    match (slot, topic.presence.hold(&topic.group)) {
+        (Ok(FreeSlot::Own(permit)), Some(_guard)) => {
+            key.inspect(|&key| permit.set_key(key));
+            permit.send(value)
+        }
+        (Ok(FreeSlot::Shared(permit)), Some(_guard)) => permit.send_keyed(key, value),
+        (Ok(_), None) => Err(SendError { value, reason: Reason::NoMember }),
+        (Err(error), _) => Err(SendError { value, reason: error.reason }),
+    }
+}
