@@ -25,6 +25,7 @@ models! {
     a_clone_that_joins_keeps_the_receiver_open, 2, 2_000;
     a_poisoned_engine_wakes_all_threads, 3, 50;
     a_closing_receiver_and_a_joining_sender_agree, 4, 1000;
+    a_receiver_leaves_beside_the_end_of_its_sender, 2, 10;
 }
 
 /// Counts its drops.
@@ -204,4 +205,15 @@ fn a_closing_receiver_and_a_joining_sender_agree() {
         Err(_) => reach("refused"),
     }
     assert_eq!(rx.recv(), Err(RecvError::Closed));
+}
+
+/// E1: a receiver that finds the end of the lane passes no barrier, and still finds the last message.
+fn a_receiver_leaves_beside_the_end_of_its_sender() {
+    must_reach(&["sent", "returned"]);
+    let (mut tx, rx) = engine(2, 2).channel();
+    let sender = thread::spawn(move || tx.send(1).is_ok());
+    let unread = rx.into_unread();
+    let is_sent = sender.join().unwrap();
+    assert_eq!(unread, Vec::from_iter(is_sent.then_some(1)));
+    reach(if is_sent { "sent" } else { "returned" });
 }

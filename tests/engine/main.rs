@@ -87,10 +87,11 @@ mod event {
 
 /// Senders, groups, outboxes and frames.
 mod send {
-    mod clones;
     mod frames;
     pub(crate) mod groups;
+    mod new_lanes;
     mod no_receiver;
+    mod order;
     mod shared_sender;
     mod shares;
     mod skipping;

@@ -396,3 +396,22 @@ fn a_journal_that_its_own_writer_drops_closes_and_releases_its_folder() {
         thread::yield_now();
     }
 }
+
+#[test]
+fn a_cancel_is_stored_after_the_order_that_its_thread_has_sent_before() {
+    let (disk, engine) = (Simulated::default(), Engine::new());
+    let ((mut orders, placed), (mut cancels, cancelled)) = (engine.channel(), engine.channel());
+    orders.send(0).unwrap();
+    let builder = numbers_on(&disk).input(cancelled, |it| it).input(placed, |it| it);
+    assert_eq!(engine.clock().now(), Seq::ZERO, "`start` would refuse a journal that is ahead");
+
+    let journal = builder.start(&engine).unwrap();
+    for id in 0..3000 {
+        cancels.send(2 * id + 1).unwrap();
+        orders.send(2 * id + 2).unwrap();
+    }
+    journal.close().unwrap();
+    assert!(
+        records_on(&disk).into_iter().map(|(_, record)| record).eq((0..=6000).map(Record::Message))
+    );
+}

@@ -42,6 +42,14 @@ pub(crate) const CALLS: &[Named] = &[
     ("reserve_async at a full lane", |ends| {
         of_sender(filled(ends.tx), |tx| poll_once(tx.reserve_async()))
     }),
+    // In a merge, these are stamps.
+    ("send on an open lane", |ends| of_sender(opened(ends.tx), |tx| tx.send(OWN))),
+    ("send_batch on an open lane", |ends| {
+        of_sender(opened(ends.tx), |tx| tx.send_batch([OWN, OWN]))
+    }),
+    ("SharedSender::send on an open lane", |ends| {
+        of_sender(opened(ends.tx).into_shared(), |tx| tx.send(OWN))
+    }),
     ("send_stamped", |ends| of_sender(ends.tx, |tx| tx.send_stamped(OWN))),
     ("send_stamped ahead of the receiver", |mut ends| {
         (1..CAPACITY).for_each(|_| _ = ends.tx.send_stamped(OWN).unwrap());

@@ -5,7 +5,8 @@
 //!
 //! [`calls`] has the calls, [`scene`] the channel, and [`stepping`] and [`breakpoint`] the suspension. Linux on x86-64.
 //!
-//! [`races`] is a second test, which suspends several calls at once. [`cost`] counts the instructions of calls.
+//! [`merging`] suspends the receiver of a merge, and a send behind a place. [`races`]
+//! suspends several calls at once. [`cost`] counts the instructions of calls.
 //!
 //! On a system that allows no breakpoints, `all` steps to each instruction, and takes up to an hour.
 
@@ -20,13 +21,14 @@ mod cost;
 mod effort;
 #[path = "../support/lanes.rs"]
 mod lanes;
+mod merging;
 mod races;
 mod scene;
 #[path = "../support/skipped.rs"]
 mod skipped;
 mod stepping;
 
-use calls::{CALLS, Named};
+use calls::CALLS;
 use scene::{Receiving, try_once};
 use stepping::{Place, last_path};
 
@@ -44,7 +46,7 @@ fn a_suspended_call_stops_no_other_sender() {
     // With a low `MAINSPRING_EFFORT`, each call meets only some of these receivers, and the next call meets others.
     let mut ways = ways.into_iter().cycle();
     for call in CALLS {
-        let suspend = |receiving| suspend_throughout(call, receiving);
+        let suspend = |receiving| suspend_throughout(|place| try_once(call, receiving, place));
         let counts: Vec<_> = ways.by_ref().take(ways_per_call).map(suspend).collect();
         println!("{}: {counts:?} suspensions", call.0);
         assert!(counts.iter().all(|&count| count > 0), "the call was never suspended");
@@ -52,8 +54,7 @@ fn a_suspended_call_stops_no_other_sender() {
 }
 
 /// Traces a call, and then suspends it at instructions from its first to its last. Returns at how many.
-fn suspend_throughout(call: &Named, receiving: Receiving) -> usize {
-    let is_suspended = |place| try_once(call, receiving, place);
+fn suspend_throughout(is_suspended: impl Fn(Place) -> bool) -> usize {
     assert!(!is_suspended(Place::After(u64::MAX)));
     let path = last_path();
 

@@ -44,7 +44,6 @@ fn answers_are_of_one_order() {
             clients.into_iter().flat_map(|client| client.join().unwrap()).collect();
         sums.sort_unstable();
         assert!(sums.is_sorted_by_key(|&(_, sum)| sum), "a later answer saw less");
-        let mut map = map;
         assert_eq!(map.ask(Request::Sum).unwrap().1, 1_500);
         assert_eq!(map.ask(|reply| Request::Get("2".to_owned(), reply)).unwrap().1, Some(500));
         assert_eq!(map.ask(|reply| Request::Get("9".to_owned(), reply)).unwrap().1, None);

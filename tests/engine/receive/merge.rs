@@ -4,9 +4,13 @@ mod sorted;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::task::{Wake, Waker};
 use std::thread;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
+use crate::support::executors::poll_until_asleep;
 use crate::support::{
     Drops, Letter, assert_whole, by_hand, listen_by, repeats, seq, to_the_end, until_kicked_since,
     write,
@@ -445,4 +449,31 @@ fn a_panic_costs_one_message() {
     });
     assert_eq!(all.recv(), Ok((seq(5), 3)));
     assert_eq!(all.recv(), Ok((seq(6), 30)));
+}
+
+/// The thread that closes the engine wakes the merge for its first input, and tells the silent ones later.
+#[test]
+fn a_merge_has_each_last_message_as_soon_as_the_engine_has_ended() {
+    struct Reads(Mutex<(Merge<bool>, Vec<Result<bool, TryRecvError>>)>);
+    impl Wake for Reads {
+        fn wake(self: Arc<Self>) {
+            let Some(mut state) = self.0.try_lock() else { return };
+            let (merge, answers) = &mut *state;
+            while answers.len() < 4 {
+                answers.push(merge.try_recv().map(|(_, is_last)| is_last));
+            }
+        }
+    }
+
+    let engine = Engine::new();
+    let (mut senders, receivers): (Vec<_>, Vec<_>) =
+        (0..3).map(|_| engine.channel::<bool>()).unzip();
+    let mut merge = Merge::new(receivers.into_iter().map(|it| it.map_then(|it| it, true))).unwrap();
+    assert_eq!(merge.try_recv(), Err(TryRecvError::Empty));
+    // The close ends the lanes before their receivers, so this waker runs in between.
+    let reads = Arc::new(Reads(Mutex::new((merge, Vec::new()))));
+    let mut closed = Box::pin(senders[0].closed());
+    poll_until_asleep(&mut closed, &Waker::from(reads.clone()));
+    engine.close(Duration::ZERO);
+    assert_eq!(reads.0.lock().1, [Ok(true), Ok(true), Ok(true), Err(TryRecvError::Closed)]);
 }

@@ -156,7 +156,9 @@ fn beside_a_close_each_message_is_received_or_comes_back() {
             sent += usize::from(match form % 4 {
                 0 => tx.send(1).is_ok(),
                 1 => tx.send_stamped(1).is_ok(),
-                2 => tx.new_lane().into_shared().reserve().is_ok_and(|permit| permit.send(1).is_ok()),
+                2 => {
+                    tx.new_lane().into_shared().reserve().is_ok_and(|permit| permit.send(1).is_ok())
+                }
                 _ => outbox.add(rx).is_ok_and(|target| outbox.send(target, 1).is_ok()),
             });
             kept.push(tx);

@@ -1,269 +1,152 @@
-//! A clone that takes over the lane of a dropped one behaves like a clone with a new lane.
+//! `new_lane` gives a handle with a capacity of its own, whose messages come after those of its original (O7).
 
 use std::thread;
 use std::time::Duration;
 
 use mainspring::error::StampedError;
-use mainspring::parts::{has_taken_over, hold_shard, is_open};
-use mainspring::{Engine, HeldUp, Receiver, Sender, TryRecvError};
+use mainspring::parts::hold_shard;
+use mainspring::{Engine, Receiver, Sender, TryRecvError};
 
 use crate::support::channels::read_all;
-use crate::support::executors::{block_on, stall};
+use crate::support::lanes::lanes;
+use crate::support::{by_hand, engines, to_the_end};
 
 const CAPACITY: u64 = 4;
 
-/// A channel whose earlier clones have sent one message each.
-struct Visited {
-    engine: Engine,
-    tx: Sender<u64>,
-    rx: Receiver<u64>,
-    unread: Vec<u64>,
+/// Returns a channel whose sender has filled its lane.
+fn full_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
+    let (mut tx, rx) = engine.options().capacity(CAPACITY as usize).channel().unwrap();
+    tx.send_batch(0..CAPACITY).unwrap();
+    (tx, rx)
 }
 
-fn visited(visits: u64, are_read: bool) -> Visited {
-    let engine = Engine::new();
-    let (tx, mut rx) = engine.options().capacity(CAPACITY as usize).channel().unwrap();
-    (0..visits).for_each(|value| tx.new_lane().send(value).unwrap());
-    let mut unread = Vec::from_iter(0..visits);
-    if are_read {
-        assert_eq!(read_all(&mut rx), std::mem::take(&mut unread));
-    }
-    Visited { engine, tx, rx, unread }
-}
-
-/// Returns channels without a spare, and with each number of unread messages in one.
-fn each_state() -> impl Iterator<Item = Visited> {
-    (0..3 * CAPACITY).flat_map(|visits| [true, false].map(|are_read| visited(visits, are_read)))
-}
-
-#[track_caller]
-fn assert_ends_with(mut rx: Receiver<u64>, unread: &[u64]) {
-    assert_eq!(read_all(&mut rx), unread);
-    assert_eq!(rx.try_recv(), Err(TryRecvError::Closed));
-}
-
-/// Sends values from 100 on until the lane is full, and returns them.
-fn fill(tx: &mut Sender<u64>) -> Vec<u64> {
-    (100..).take_while(|&value| tx.try_send(value).is_ok()).collect()
-}
-
-#[test]
-fn a_clone_takes_over_a_lane_that_has_a_whole_capacity_free() {
-    let takes_over = |visits, are_read| has_taken_over(&visited(visits, are_read).tx.new_lane());
-    assert!((0..12).filter(|&visits| takes_over(visits, true)).eq(2..12));
-    assert!((0..12).filter(|&visits| !takes_over(visits, false)).eq([0, 1, 2, 7]));
-}
-
-#[test]
-fn a_clone_is_empty_and_has_exactly_its_capacity() {
-    for Visited { tx, mut rx, unread, .. } in each_state() {
-        let mut clone = tx.new_lane();
-        assert_eq!((clone.len(), clone.capacity() as u64), (0, CAPACITY));
-        assert_eq!(clone.stamped(), Err(StampedError::NothingSent));
-        assert_eq!(block_on(clone.stamped_async()), Err(StampedError::NothingSent));
-        let own = fill(&mut clone);
-        assert_eq!([own.len(), clone.len()], [CAPACITY as usize; 2]);
-        assert_eq!(rx.len(), unread.len() + own.len());
-
-        // Only its own messages free its slots.
-        for value in unread {
-            assert_eq!((rx.recv().unwrap().1, fill(&mut clone).len()), (value, 0));
+/// Has each of some new lanes send a message behind one of the lane before. Returns all handles.
+macro_rules! chain {
+    ($first:expr) => {{
+        let mut handles = vec![$first];
+        for value in 0..10 {
+            handles.last_mut().unwrap().send(value).unwrap();
+            handles.push(handles.last().unwrap().new_lane());
         }
-        assert_eq!(read_all(&mut rx), own);
-        assert_eq!(fill(&mut clone), own);
-    }
+        handles
+    }};
 }
 
 #[test]
-fn a_shared_clone_is_empty_and_has_exactly_its_capacity() {
-    for Visited { tx, rx: _rx, .. } in each_state() {
-        let shared = tx.new_lane().into_shared();
-        assert_eq!((shared.len(), shared.free_slots() as u64), (0, CAPACITY));
-        assert_eq!((0..).find(|&value| shared.try_send(value).is_err()), Some(CAPACITY));
-    }
+fn a_new_lane_is_empty_and_has_its_own_capacity() {
+    let (tx, mut rx) = full_channel(&Engine::new());
+    let mut second = tx.new_lane();
+    assert_eq!((second.len(), second.stamped()), (0, Err(StampedError::NothingSent)));
+    assert_eq!((CAPACITY..).find(|&value| second.try_send(value).is_err()), Some(2 * CAPACITY));
+    assert!(read_all(&mut rx).into_iter().eq(0..2 * CAPACITY));
 }
 
 #[test]
-fn a_clone_whose_message_has_come_back_is_not_told_an_earlier_number() {
-    for Visited { tx, rx, .. } in each_state() {
-        let mut clone = tx.new_lane();
-        drop(rx);
-        assert!(clone.send(100).is_err() && clone.stamped().is_err());
+fn a_new_lane_does_not_overtake_its_original() {
+    for engine in engines().into_iter().chain([by_hand()]) {
+        let ((tx, mut rx), group) = (engine.channel(), engine.group());
+        let mut member = group.subscribe();
+        let _senders = (chain!(tx), chain!(group.broadcaster()));
+        engine.run_until_idle();
+        assert!(read_all(&mut rx).into_iter().eq(0..10));
+        assert!(read_all(&mut member).into_iter().eq(0..10));
     }
 }
 
+/// The new lane ends first, and a lane that ends reserves its numbers.
 #[test]
-fn the_statistics_have_each_message_once_and_no_empty_spare() {
-    for Visited { engine, tx, mut rx, unread } in each_state() {
-        let mut clone = tx.new_lane();
-        let depth = (unread.len() + fill(&mut clone).len()) as u64;
-        let stats = engine.stats().receivers.remove(0);
-        let in_lanes: u64 = stats.lanes.iter().map(|lane| lane.depth).sum();
-        assert_eq!([stats.depth, stats.lag, in_lanes], [depth; 3]);
-        let blocked = stats.lanes.iter().filter_map(|it| Some((it.held_up?, it.sent, it.capacity)));
-        assert!(blocked.eq([(HeldUp::LaneFull, CAPACITY, CAPACITY as usize)]), "{stats:?}");
-
-        drop(clone);
-        read_all(&mut rx);
-        let after = engine.stats().receivers.remove(0);
-        assert_eq!((after.lanes.len(), after.received), (1, stats.received + depth));
-    }
+fn a_new_lane_that_ends_at_once_does_not_overtake_its_original() {
+    let (tx, mut rx) = full_channel(&Engine::new());
+    tx.new_lane().send(CAPACITY).unwrap();
+    assert!(read_all(&mut rx).into_iter().eq(0..=CAPACITY));
 }
 
 #[test]
-fn a_clone_inherits_no_stall() {
-    let Visited { engine, tx, mut rx, .. } = visited(2, true);
-    let mut clone = tx.new_lane();
-    fill(&mut clone);
-    stall(clone.send_async(0));
-    drop(clone);
-    read_all(&mut rx);
-
-    let _next = tx.new_lane();
-    let stats = engine.stats().receivers.remove(0);
-    assert_eq!((stats.stalls, stats.lanes.iter().map(|lane| lane.stalls).sum()), (1, 0));
+fn new_lane_waits_for_no_shard() {
+    to_the_end(|| {
+        for engine in [Engine::new(), by_hand()] {
+            let (early, mut rx) = engine.channel();
+            // The later lane gets the lower id, by which a pass would serve it first.
+            let mut tx = early.new_lane();
+            tx.send(0).unwrap();
+            drop(early);
+            engine.run_until_idle();
+            let _senders = hold_shard(&rx.address(), || chain!(tx));
+            engine.run_until_idle();
+            assert!(read_all(&mut rx).into_iter().eq([0].into_iter().chain(0..10)));
+        }
+    });
 }
 
 #[test]
 fn the_last_sender_closes_the_receiver() {
-    for Visited { tx, mut rx, unread, .. } in each_state() {
-        let clone = tx.new_lane();
-        drop(tx);
-        assert_eq!((read_all(&mut rx), rx.try_recv()), (unread, Err(TryRecvError::Empty)));
-        drop(clone);
-        assert_ends_with(rx, &[]);
-    }
+    let (tx, mut rx) = full_channel(&Engine::new());
+    let second = tx.new_lane();
+    drop(tx);
+    assert_eq!(
+        (read_all(&mut rx).len() as u64, rx.try_recv()),
+        (CAPACITY, Err(TryRecvError::Empty))
+    );
+    drop(second);
+    assert_eq!(rx.try_recv(), Err(TryRecvError::Closed));
 }
 
 #[test]
-fn the_fence_of_the_last_sender_closes_the_receiver() {
-    for Visited { engine, tx, rx, unread } in each_state() {
-        let source = tx.source();
-        (0..3).for_each(|_| drop(tx.new_lane()));
-        engine.marker().fence(&[source]).unwrap().wait().unwrap();
-        assert_ends_with(rx, &unread);
-    }
-    for Visited { engine, tx, rx, unread } in each_state() {
-        let shared = tx.into_shared();
-        engine.marker().fence(&[shared.source()]).unwrap().wait().unwrap();
-        assert_ends_with(rx, &unread);
-    }
-}
-
-#[test]
-fn a_gate_opens_when_its_clone_is_dropped() {
-    for Visited { engine, tx, rx: _rx, .. } in each_state() {
-        let clone = tx.new_lane();
-        let mut gate = engine.marker().gate(&[clone.source()]).unwrap();
-        assert!(gate.wait_timeout(Duration::ZERO).is_err());
-        drop(clone);
-        gate.wait().unwrap();
-    }
-}
-
-#[test]
-fn a_clone_becomes_a_broadcaster() {
-    for Visited { engine, tx, rx: _rx, .. } in each_state() {
-        let group = engine.group();
-        let mut member = group.subscribe();
-        tx.new_lane().into_broadcaster(&group).unwrap().send(100).unwrap();
-        assert_eq!(member.recv().unwrap().1, 100);
-    }
-}
-
-#[test]
-fn after_an_end_a_clone_is_closed_and_no_message_is_lost() {
+fn after_an_end_a_new_lane_is_closed_and_no_message_is_lost() {
     let is_refused = |tx: &Sender<u64>| tx.new_lane().is_closed() && tx.new_lane().send(0).is_err();
-    for Visited { tx, rx, unread, .. } in each_state() {
-        rx.close();
-        assert!(is_refused(&tx));
-        assert_ends_with(rx, &unread);
-    }
-    for Visited { tx, rx, unread, .. } in each_state() {
-        assert_eq!((rx.into_unread(), is_refused(&tx)), (unread, true));
-    }
-    for Visited { engine, tx, rx, unread } in each_state() {
-        assert_eq!(engine.close(Duration::ZERO).is_clean(), unread.is_empty());
-        assert!(is_refused(&tx));
-        assert_ends_with(rx, &unread);
-    }
-}
+    let sent = Vec::from_iter(0..CAPACITY);
 
-/// The lane holds more stamps than one sender's capacity, so it needs more cells, too.
-#[test]
-fn clones_stamp_behind_the_unread_stamps_of_others() {
-    let (tx, mut rx) = Engine::builder().capacity(64).build().unwrap().channel();
-    let mut told = Vec::from_iter((0..60).map(|value| (tx.new_lane().send_stamped(value), value)));
-    let mut last = tx.new_lane();
-    assert!(is_open(&last));
-    told.extend((60..124).map(|value| (last.send_stamped(value), value)));
-    told.into_iter().for_each(|(seq, value)| assert_eq!(rx.try_recv(), Ok((seq.unwrap(), value))));
+    let (tx, mut rx) = full_channel(&Engine::new());
+    rx.close();
+    assert!(is_refused(&tx) && read_all(&mut rx) == sent);
+
+    let (tx, rx) = full_channel(&Engine::new());
+    assert!(rx.into_unread() == sent && is_refused(&tx));
+
+    let engine = Engine::new();
+    let (tx, mut rx) = full_channel(&engine);
+    assert!(!engine.close(Duration::ZERO).is_clean());
+    assert!(is_refused(&tx) && read_all(&mut rx) == sent);
 }
 
 #[test]
-fn a_receiver_that_ends_returns_the_messages_of_successive_clones_in_order() {
-    for earlier in 0..4 {
-        let Visited { tx, mut rx, .. } = visited(0, true);
-        for _ in 0..earlier {
-            tx.new_lane().send(0).unwrap();
-            rx.recv().unwrap();
-        }
-        (0..20).for_each(|value| tx.new_lane().send(value).unwrap());
-        assert_eq!(rx.into_unread(), Vec::from_iter(0..20));
-    }
-}
-
-#[test]
-fn successive_clones_keep_their_lane_and_their_order_beside_a_held_shard() {
-    let Visited { tx, mut rx, .. } = visited(3, true);
-    hold_shard(&rx.address(), || {
-        for value in 0..CAPACITY {
-            let mut clone = tx.new_lane();
-            assert!(has_taken_over(&clone) && clone.send(value).is_ok());
-        }
-    });
-    assert!(read_all(&mut rx).into_iter().eq(0..CAPACITY));
-}
-
-#[test]
-fn no_other_spare_is_taken_while_a_dropped_clone_has_no_number() {
-    let Visited { tx, mut rx, .. } = visited(0, true);
-    for _ in 0..2 {
-        [tx.new_lane(), tx.new_lane()].iter_mut().for_each(|clone| clone.send(0).unwrap());
-        read_all(&mut rx);
-    }
-
-    let mut earlier = tx.new_lane();
-    let other = tx.new_lane();
-    hold_shard(&rx.address(), || {
-        earlier.send(1).unwrap();
-        drop((earlier, other));
-        assert!(!has_taken_over(&tx.new_lane()));
-    });
-    assert_eq!(read_all(&mut rx), [1]);
-    assert!([tx.new_lane(), tx.new_lane()].iter().all(has_taken_over));
-}
-
-#[test]
-fn the_clones_of_many_threads_lose_nothing_and_keep_their_own_order() {
+fn each_thread_that_goes_on_in_new_lanes_keeps_its_order() {
     const THREADS: usize = 4;
-    const CLONES: usize = 300;
-    for capacity in [1, 2, 16, 1024] {
+    const MESSAGES: usize = 500;
+    for capacity in [1, 16] {
         let (tx, rx) = Engine::builder().capacity(capacity).build().unwrap().channel();
-        let threads = Vec::from_iter(vec![tx; THREADS].into_iter().enumerate().map(|(nth, tx)| {
-            thread::spawn(move || {
-                for id in nth * CLONES..(nth + 1) * CLONES {
-                    let mut clone = tx.new_lane();
-                    (0..id % 4).for_each(|index| clone.send(Box::new((id, index))).unwrap());
-                }
-            })
-        }));
+        let threads =
+            Vec::from_iter(lanes![tx; THREADS].into_iter().enumerate().map(|(nth, mut tx)| {
+                thread::spawn(move || {
+                    for index in 0..MESSAGES {
+                        tx.send((nth, index)).unwrap();
+                        if index % 3 != 0 {
+                            tx = tx.new_lane();
+                        }
+                    }
+                })
+            }));
 
-        let mut counts = vec![0; THREADS * CLONES];
-        for (id, index) in rx.into_iter().map(|(_, message)| *message) {
-            assert_eq!(std::mem::replace(&mut counts[id], index + 1), index);
+        let mut counts = [0; THREADS];
+        for (_, (nth, index)) in rx {
+            assert_eq!(std::mem::replace(&mut counts[nth], index + 1), index);
         }
-        assert!(counts.iter().enumerate().all(|(id, &count)| count == id % 4));
+        assert_eq!(counts, [MESSAGES; THREADS]);
         threads.into_iter().for_each(|thread| thread.join().unwrap());
     }
+}
+
+#[test]
+fn a_weak_sender_has_the_order_of_its_lane_and_does_not_keep_it_open() {
+    let (tx, mut rx) = Engine::new().channel();
+    let jobs = tx.into_shared();
+    let weak = jobs.downgrade().clone();
+    jobs.send_batch(0..500).unwrap();
+    weak.upgrade().unwrap().send(500).unwrap();
+
+    let upgraded = weak.upgrade().unwrap();
+    drop(jobs);
+    assert!(read_all(&mut rx).into_iter().eq(0..=500) && !rx.is_closed());
+    drop(upgraded);
+    assert!(weak.upgrade().is_none() && rx.is_closed());
 }

@@ -170,7 +170,8 @@ fn a_thread_misses_no_end() {
             for _ in 0..repeats(200) {
                 let ((mut tx, rx), group, slot) =
                     (engine.channel::<u64>(), engine.group::<u64>(), engine.slot::<u64>());
-                let (shared, all) = (tx.new_lane().into_shared(), group.broadcaster().into_shared());
+                let (shared, all) =
+                    (tx.new_lane().into_shared(), group.broadcaster().into_shared());
                 let ends = (rx, group.subscribe(), slot.latest());
                 thread::scope(|scope| {
                     scope.spawn(|| assert!(shared.wait_closed(Duration::MAX)));

@@ -76,8 +76,8 @@ fn many_senders_and_shared_handles_lose_nothing() {
     to_the_end(|| {
         let (tx, rx) = spinning(&Engine::new(), 256);
         let (rx, shared) = (rx.into_shared(), tx.new_lane().into_shared());
-        let own =
-            [tx.new_lane(), tx].map(|mut tx| thread::spawn(move || tx.send_batch(0..1_000).unwrap()));
+        let own = [tx.new_lane(), tx]
+            .map(|mut tx| thread::spawn(move || tx.send_batch(0..1_000).unwrap()));
         let shared = thread::spawn(move || (0..1_000).try_for_each(|value| shared.send(value)));
         assert_eq!(rx.messages().map(|(_, value)| value).sum::<u64>(), 3 * 499_500);
         assert_eq!(own.map(|sender| sender.join().unwrap()), [1_000; 2]);

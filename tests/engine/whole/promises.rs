@@ -218,7 +218,11 @@ fn o4_increasing() {
         let (tx2, mut rx2) = engine.channel::<Letter>();
         let mut until_a_clock = Some(tx.new_lane());
         thread::scope(|scope| {
-            let ways = [(0, tx.new_lane(), tx2.new_lane()), (1, tx.new_lane(), tx2.new_lane()), (2, tx, tx2)];
+            let ways = [
+                (0, tx.new_lane(), tx2.new_lane()),
+                (1, tx.new_lane(), tx2.new_lane()),
+                (2, tx, tx2),
+            ];
             for (author, tx, tx2) in ways {
                 scope.spawn(move || write(author, each, &mut [tx, tx2]));
             }

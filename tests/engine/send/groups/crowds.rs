@@ -12,8 +12,8 @@ use mainspring::{
 
 use crate::support::channels::read_all;
 use crate::support::executors::{now_or_never, poll_until_asleep};
-use crate::support::{by_hand_with, engines, repeats};
 use crate::support::lanes::lanes;
+use crate::support::{by_hand_with, engines, repeats};
 
 #[test]
 fn a_member_counts_and_finds_the_message_of_each_rare_broadcaster() {

@@ -55,14 +55,29 @@ async fn a_select_over_busy_receivers_yields() {
 }
 
 #[tokio::test]
-async fn our_budget_holds_where_a_runtime_of_tokio_has_none() {
+async fn our_budget_stops_no_task_that_tokio_does_not_limit() {
     let drain = async || {
-        let mut rx = backlog(&Engine::new());
+        let (tx, mut rx) = Engine::new().channel();
+        let tx = tx.into_shared();
+        for job in 0..JOBS {
+            tx.send_async(job).await.unwrap();
+        }
+        drop(tx);
         while rx.recv_async().await.is_ok() {}
     };
-    assert!(now_or_never(&mut pin!(unconstrained(drain()))).is_none());
+    let unlimited = tokio::spawn(async move { now_or_never(&mut pin!(unconstrained(drain()))) });
     let blocking = tokio::task::spawn_blocking(move || now_or_never(&mut pin!(drain())));
-    assert!(blocking.await.unwrap().is_none());
+    assert!(unlimited.await.unwrap().and(blocking.await.unwrap()).is_some());
+}
+
+#[tokio::test]
+async fn our_budget_holds_on_a_thread_that_has_only_entered_a_runtime() {
+    let runtime = tokio::runtime::Handle::current();
+    let drain = move || {
+        let (_entered, mut rx) = (runtime.enter(), backlog(&Engine::new()));
+        now_or_never(&mut pin!(async { while rx.recv_async().await.is_ok() {} }))
+    };
+    assert!(std::thread::spawn(drain).join().unwrap().is_none());
 }
 
 #[tokio::test]

@@ -1,0 +1,163 @@
+//! O6: a send into a merge that has returned comes before a later one, whichever thread holds the shard meanwhile.
+
+use loom::thread;
+use mainspring::parts::{
+    has_places, hold_shard_and_stop, is_open, open_with_next_call, pass_each_shard, sweep,
+};
+use mainspring::{Address, Engine, Merge, Sender};
+
+use crate::harness::{models, must_reach, reach};
+use crate::promises::engine;
+
+models! {
+    sends_keep_their_order_beside_the_receiver, 2, 10;
+    sends_keep_their_order_beside_a_pass, 2, 10;
+    a_stamp_keeps_behind_a_place, 2, 10;
+    a_broadcast_keeps_behind_a_place, 2, 10;
+    a_sweep_keeps_behind_a_place, 1, 10;
+    a_send_beside_the_making_of_its_merge_keeps_its_order, 2, 10;
+    a_place_follows_a_shard_that_is_absorbed, 2, 10;
+    a_stamped_send_behind_a_place_gets_its_number, 2, 10;
+    a_new_lane_keeps_behind_its_original, 2, 10;
+}
+
+/// Returns a merge whose lanes have had a message each. A pass serves the first of them first.
+fn used_merge(engine: &Engine) -> ([Sender<u64>; 2], Merge<u64>, Address<u64>) {
+    let ((first, first_rx), (second, second_rx)) = (engine.channel(), engine.channel());
+    let address = first_rx.address();
+    let (mut senders, mut merge) = ([first, second], first_rx.merge(second_rx).unwrap());
+    for tx in &mut senders {
+        tx.send(0).unwrap();
+        merge.try_recv().unwrap();
+    }
+    (senders, merge, address)
+}
+
+/// Sends 1 to the second input, and then 2 to the first.
+fn send_both(
+    engine: &Engine,
+    mut senders: [Sender<u64>; 2],
+) -> thread::JoinHandle<(bool, [Sender<u64>; 2])> {
+    let engine = engine.clone();
+    thread::spawn(move || {
+        senders[1].send(1).unwrap();
+        let has_placed = has_places(&engine);
+        senders[0].send(2).unwrap();
+        (has_placed, senders)
+    })
+}
+
+fn assert_yields(merge: &mut Merge<u64>, values: &[u64]) {
+    let received = Vec::from_iter(values.iter().map(|_| merge.try_recv().unwrap().1));
+    assert_eq!(received, values);
+}
+
+fn sends_keep_their_order_beside_the_receiver() {
+    must_reach(&["placed", "numbered"]);
+    let engine = engine(2, 2);
+    let (senders, mut merge, _) = used_merge(&engine);
+    let sender = send_both(&engine, senders);
+    let first = merge.try_recv().ok().map(|(_, value)| value);
+    let (has_placed, _senders) = sender.join().unwrap();
+    assert_eq!(first.unwrap_or_else(|| merge.try_recv().unwrap().1), 1);
+    assert_yields(&mut merge, &[2]);
+    reach(if has_placed { "placed" } else { "numbered" });
+}
+
+fn beside_a_pass(prepare: fn(&mut Sender<u64>, &mut Merge<u64>)) {
+    must_reach(&["placed", "numbered"]);
+    let engine = engine(2, 2);
+    let (mut senders, mut merge, _) = used_merge(&engine);
+    prepare(&mut senders[0], &mut merge);
+    let sender = send_both(&engine, senders);
+    pass_each_shard(&engine);
+    let (has_placed, _senders) = sender.join().unwrap();
+    assert_yields(&mut merge, &[1, 2]);
+    reach(if has_placed { "placed" } else { "numbered" });
+}
+
+fn sends_keep_their_order_beside_a_pass() {
+    beside_a_pass(|_, _| ());
+}
+
+fn a_stamp_keeps_behind_a_place() {
+    beside_a_pass(|tx, merge| {
+        open_with_next_call(tx);
+        tx.send(0).unwrap();
+        merge.try_recv().unwrap();
+        assert!(is_open(tx));
+    });
+}
+
+fn a_broadcast_keeps_behind_a_place() {
+    let engine = engine(2, 2);
+    let (group, (mut tx, rx)) = (engine.group(), engine.channel());
+    let (mut all, address) = (group.broadcaster(), rx.address());
+    let mut merge = group.subscribe().merge(rx).unwrap();
+    hold_shard_and_stop(&address, || tx.send(1).unwrap());
+    let sender = thread::spawn(move || all.send(2).map(|()| all).unwrap());
+    let first = merge.try_recv().unwrap().1;
+    let _all = sender.join().unwrap();
+    assert_eq!((first, merge.try_recv().unwrap().1), (1, 2));
+}
+
+fn a_sweep_keeps_behind_a_place() {
+    let engine = engine(2, 2);
+    let ([mut first, mut second], mut merge, address) = used_merge(&engine);
+    hold_shard_and_stop(&address, || second.send(1).unwrap());
+    let sender = thread::spawn(move || first.send(2).map(|()| first).unwrap());
+    sweep(&engine);
+    let _first = sender.join().unwrap();
+    assert_yields(&mut merge, &[1, 2]);
+}
+
+/// The first send can miss the flag of its lane. The second one begins when both other calls have returned.
+fn a_send_beside_the_making_of_its_merge_keeps_its_order() {
+    let engine = engine(2, 2);
+    let (mut early, early_rx) = engine.channel();
+    let (mut late, late_rx) = engine.channel();
+    let sender = thread::spawn(move || early.send(1).map(|()| early).unwrap());
+    let mut merge = late_rx.merge(early_rx).unwrap();
+    let _early = sender.join().unwrap();
+    late.send(2).unwrap();
+    assert_yields(&mut merge, &[1, 2]);
+}
+
+fn a_place_follows_a_shard_that_is_absorbed() {
+    let engine = engine(2, 2);
+    let (_others, heavier, heavier_address) = used_merge(&engine);
+    let ([mut first, mut second], mut merge, address) = used_merge(&engine);
+    let sender = thread::spawn(move || second.send(1).map(|()| second).unwrap());
+    let _second = mainspring::parts::unite_and([&heavier_address, &address], || {
+        let second = sender.join().unwrap();
+        first.send(2).unwrap();
+        second
+    });
+    assert_yields(&mut merge, &[1, 2]);
+    drop(heavier);
+}
+
+/// No thread reads the merge.
+fn a_stamped_send_behind_a_place_gets_its_number() {
+    let engine = engine(2, 2);
+    let ([mut first, mut second], _merge, address) = used_merge(&engine);
+    hold_shard_and_stop(&address, || second.send(1).unwrap());
+    let sender = thread::spawn(move || second.send(3).map(|()| second).unwrap());
+    assert!(first.send_stamped(2).unwrap().get() >= 4);
+    sender.join().unwrap();
+}
+
+/// O7, beside a pass that holds the shard.
+fn a_new_lane_keeps_behind_its_original() {
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = engine.channel();
+    let sender = thread::spawn(move || {
+        tx.send(1).unwrap();
+        let mut second = tx.new_lane();
+        second.send_stamped(2).unwrap();
+        (tx, second)
+    });
+    pass_each_shard(&engine);
+    let _senders = sender.join().unwrap();
+    assert_eq!([rx.try_recv().unwrap().1, rx.try_recv().unwrap().1], [1, 2]);
+}
