@@ -5,6 +5,7 @@ mod failures;
 mod faults;
 mod limits;
 mod network;
+mod raft_logs;
 mod refusals;
 mod service;
 mod space;
@@ -91,10 +92,17 @@ impl Site {
 
     /// Starts the servers that were killed, and waits until each keeps up with the leader.
     fn heal(&mut self) {
+        // A repair can outlast both timeouts below.
+        raft_logs::wait_for_repair(&self.cluster.servers);
         self.cluster.heal().unwrap();
+
         let began = Instant::now();
-        while !self.stream.status().unwrap().servers.iter().all(|it| it.is_current) {
-            assert!(began.elapsed() < LONG, "a server stays behind");
+        loop {
+            let servers = self.stream.status().unwrap().servers;
+            if servers.iter().all(|it| it.is_current) {
+                return;
+            }
+            assert!(began.elapsed() < LONG, "a server stays behind: {servers:?}");
             // The servers send no event when a replica has caught up.
             std::thread::sleep(Duration::from_millis(100));
         }
