@@ -3,6 +3,7 @@
 mod connections;
 mod failures;
 mod faults;
+mod last_panic;
 mod limits;
 mod network;
 mod raft_logs;
@@ -20,6 +21,7 @@ use mainspring::journal::{Error, Mirror, Stream, StreamRefusal};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use self::last_panic::LastPanic;
 use crate::machine::writer_of;
 use crate::nats::{self, Cluster, Host};
 use crate::signals::send_signal;
@@ -31,6 +33,8 @@ struct Site {
     cluster: Cluster,
     stream: Stream,
     root: TempDir,
+    /// It is dropped after the cluster, and so writes behind the servers' logs.
+    _last_panic: LastPanic,
 }
 
 /// Says that the test is skipped if there is no server.
@@ -59,7 +63,8 @@ impl Site {
     fn on(hosts: &[Host], settings: &str) -> Option<Self> {
         let root = has_server().then(tempfile::tempdir)?.unwrap();
         let cluster = Cluster::start_on(root.path(), hosts, settings).unwrap();
-        Some(Self { stream: Stream::at(&cluster.url("quotes")).unwrap(), cluster, root })
+        let stream = Stream::at(&cluster.url("quotes")).unwrap();
+        Some(Self { cluster, stream, root, _last_panic: LastPanic::new() })
     }
 
     /// Starts servers that all have a stream with an empty journal.
