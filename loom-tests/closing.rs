@@ -137,7 +137,7 @@ fn a_receiver_closes_after_the_last_message() {
 fn the_end_of_a_sender_hides_no_message() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = engine.channel::<u64>();
-    let tx2 = tx.clone();
+    let tx2 = tx.new_lane();
     let sender = thread::spawn(move || tx.send(1).unwrap());
     let ender = thread::spawn(move || drop(tx2));
     let first = rx.try_recv();
@@ -163,7 +163,7 @@ fn a_clone_that_joins_keeps_the_receiver_open() {
     let engine = engine(2, 2);
     let (tx, mut rx) = engine.channel::<u64>();
     let sender = thread::spawn(move || {
-        let mut clone = tx.clone();
+        let mut clone = tx.new_lane();
         drop(tx);
         clone.send(1).unwrap();
     });

@@ -118,7 +118,7 @@ fn a_poll_finds_what_the_length_counts() {
 fn a_length_among_many_lanes_counts_what_was_sent() {
     let engine = engine(2, 2);
     let ([mut first, mut tx, _current], mut rx) = known_lanes(&engine);
-    let _silent = [tx.clone(), tx.clone()];
+    let _silent = [tx.new_lane(), tx.new_lane()];
     first.send(1).unwrap();
     let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
     let len = rx.len();
@@ -194,7 +194,7 @@ fn a_task_wakes_for_the_first_message_of_a_second_lane() {
     let ([first], mut rx) = known_lanes(&engine(2, 2));
     assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
     let receiver = thread::spawn(move || (block_on(rx.recv_async()).unwrap().1, rx));
-    let mut second = first.clone();
+    let mut second = first.new_lane();
     second.send(1).unwrap();
     assert_eq!(receiver.join().unwrap().0, 1);
 }

@@ -39,7 +39,7 @@ fn numbers_rise_on_the_fast_path() {
     must_reach(&["the short way"]);
     let engine = engine(2, 2);
     let (mut tx, mut rx) = brisk(&engine);
-    let mut tx2 = tx.clone();
+    let mut tx2 = tx.new_lane();
     let other = thread::spawn({
         let engine = engine.clone();
         move || {

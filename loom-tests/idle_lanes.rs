@@ -91,7 +91,7 @@ fn idle_lanes_are_read() {
     let engine = engine();
     let (mut tx, mut rx) = warm_lane(&engine);
     // A clone joins with its first message.
-    let mut tx2 = tx.clone();
+    let mut tx2 = tx.new_lane();
     tx2.send(0).unwrap();
     rx.recv().unwrap();
     for _ in 0..4 {

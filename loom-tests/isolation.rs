@@ -150,7 +150,7 @@ impl Others {
         assert!(matches!(self.rx.try_recv(), Ok((_, 9))));
         self.wake_a_parked_task();
 
-        let mut clone = self.tx.clone();
+        let mut clone = self.tx.new_lane();
         let sent = clone.send_stamped(2).unwrap();
         drop(clone);
         assert_eq!(self.rx.try_recv(), Ok((sent, 2)));
@@ -220,7 +220,7 @@ fn a_suspended_join_or_end_stops_no_other_channel() {
         let engine = engine.clone();
         move || {
             let (tx, mut rx) = engine.channel();
-            tx.clone().send(1).unwrap();
+            tx.new_lane().send(1).unwrap();
             drop(tx);
             assert_eq!(rx.messages().count(), 1);
         }

@@ -46,7 +46,7 @@ struct Ends {
 fn beside(work: fn(Ends)) {
     let engine = engine(2, 2);
     let (tx, mut rx) = used_channel(&engine);
-    let (mut known, mut new) = (tx.clone(), tx.clone());
+    let (mut known, mut new) = (tx.new_lane(), tx.new_lane());
     known.send(0).unwrap();
     rx.try_recv().unwrap();
     let ends = Ends { engine: engine.clone(), tx, progress: rx.progress() };
@@ -100,9 +100,9 @@ fn a_suspended_stamped_send_stops_no_other_sender() {
 
 fn a_suspended_visitor_stops_no_other_sender() {
     beside(|Ends { tx, .. }| {
-        drop(tx.clone());
+        drop(tx.new_lane());
         // The first of these lanes stays, the second has twice the slots, and the third clone takes that over.
-        (1..=3).for_each(|value| tx.clone().send(value).unwrap());
+        (1..=3).for_each(|value| tx.new_lane().send(value).unwrap());
     });
 }
 
@@ -136,7 +136,7 @@ fn a_suspended_waiter_stops_no_sender() {
 /// A thread calls `recv` until it has the other sender's message. It can be asleep before either sender begins.
 /// No end is dropped meanwhile: that would multiply the executions, and wake the thread as well.
 fn wake_beside_suspended(tx: Sender<u64>, mut recv: impl FnMut() -> u64 + Send + 'static) {
-    let mut other = tx.clone();
+    let mut other = tx.new_lane();
     let receiver = thread::spawn(move || {
         while recv() != OTHERS[0] {}
         recv

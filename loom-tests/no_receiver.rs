@@ -36,7 +36,7 @@ models! {
 fn a_first_message_is_received_or_refused_by_a_receiver_that_closes() {
     must_reach(&["received", "refused"]);
     let (tx, mut rx) = used_channel(&engine(2, 2));
-    let mut clone = tx.clone();
+    let mut clone = tx.new_lane();
     drop(tx);
     let sender = thread::spawn(move || (clone.send(1).is_ok(), clone));
     rx.close();
@@ -49,8 +49,8 @@ fn a_first_message_is_received_or_refused_by_a_receiver_that_closes() {
 fn a_receiver_closes_beside_a_clone_that_comes_and_goes() {
     let (tx, mut rx) = used_channel(&engine(2, 2));
     let cloning = thread::spawn(move || {
-        drop(tx.clone());
-        [tx.clone(), tx]
+        drop(tx.new_lane());
+        [tx.new_lane(), tx]
     });
     rx.close();
     let senders = cloning.join().unwrap();
@@ -62,7 +62,7 @@ fn a_receiver_closes_beside_a_clone_that_comes_and_goes() {
 fn a_suspended_close_meets_the_end_of_an_unused_clone() {
     let engine = mainspring::parts::idle_at_once(mainspring::Engine::builder()).build().unwrap();
     let (tx, rx) = used_channel(&engine);
-    let (clone, jobs) = (tx.clone(), rx.into_shared());
+    let (clone, jobs) = (tx.new_lane(), rx.into_shared());
     let closing = jobs.clone();
     while_suspended(
         move || closing.close(),

@@ -35,7 +35,7 @@ fn expect(rx: &mut Receiver<u64>, number: u64) {
 fn runs_return_from_the_overflow_queue_to_the_ring() {
     must_reach(&["behind the queue", "after the queue was emptied"]);
     let (mut odd, mut rx) = engine(2, 1).channel();
-    let mut even = odd.clone();
+    let mut even = odd.new_lane();
     stamp_by_pass(&mut odd, 1);
     stamp_by_pass(&mut even, 2);
     // Not loom's: it must order nothing.

@@ -162,7 +162,7 @@ fn a_shared_sender_learns_of_the_number_that_the_sweeper_has_reserved() {
 /// A receiver that has had one message from each of two senders.
 fn two_used_lanes(engine: &Engine) -> ([Sender<u64>; 2], Receiver<u64>) {
     let (first, mut rx) = used_channel(engine);
-    let mut second = first.clone();
+    let mut second = first.new_lane();
     send_with_pass(&mut second, 0).unwrap();
     rx.try_recv().unwrap();
     // Otherwise each writer would begin with a sweep for that first message.
@@ -196,7 +196,7 @@ fn two_writers_send_and_wait_beside_their_receiver() {
 fn a_writer_reserves_before_its_lane_is_known() {
     let engine = engine(2, 2);
     let (tx, rx) = used_channel(&engine);
-    let writer = stamp(tx.clone(), [1]);
+    let writer = stamp(tx.new_lane(), [1]);
     pass_each_shard(&engine);
     let (stamped, _clone) = writer.join().unwrap();
     check(&engine, rx, 1, None, &stamped);
@@ -206,7 +206,7 @@ fn a_writer_reserves_before_its_lane_is_known() {
 fn a_writer_reserves_while_its_shard_moves() {
     let engine = engine(2, 2);
     let (tx, rx) = used_channel(&engine);
-    let mut clone = tx.clone();
+    let mut clone = tx.new_lane();
     let joiner = absorb(&engine, &rx);
     let stamped = [(clone.send_stamped(1).unwrap(), 1)];
     let _kept = joiner.join().unwrap();
@@ -217,7 +217,7 @@ fn a_writer_reserves_while_its_shard_moves() {
 fn a_writer_reserves_nothing_before_a_gate() {
     let engine = engine(2, 2);
     let (mut tx, rx) = used_channel(&engine);
-    let (marker, ended) = (engine.marker(), [tx.clone().source()]);
+    let (marker, ended) = (engine.marker(), [tx.new_lane().source()]);
     let gating = thread::spawn(move || marker.gate(&ended).unwrap().wait().unwrap());
     let sent = tx.send_stamped(1).unwrap();
     let gate = gating.join().unwrap();

@@ -33,7 +33,7 @@ models! {
 /// itself when it parks again.
 fn has_fences(engine: &Engine) -> (Sender<u64>, Sender<u64>, Receiver<u64>) {
     let (mut tx1, mut rx) = engine.channel();
-    let mut tx2 = tx1.clone();
+    let mut tx2 = tx1.new_lane();
     for _ in 0..2 {
         assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
         for tx in [&mut tx1, &mut tx2] {
@@ -207,7 +207,7 @@ fn a_waiter_meets_the_end_of_the_fences_of_a_progress() {
 fn parks_often(engine: &Engine) -> (Sender<u64>, Sender<u64>, Receiver<u64>) {
     let (tx, mut other, mut rx) = may_nap(engine);
     other.send(0).unwrap();
-    tx.clone().send(0).unwrap();
+    tx.new_lane().send(0).unwrap();
     assert_eq!(std::iter::from_fn(|| rx.try_recv().ok()).count(), 2);
     for _ in 0..2 {
         assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());

@@ -30,7 +30,7 @@ models! {
 fn a_receiver_closes_after_the_message_of_its_last_clone() {
     let engine = engine(2, 2);
     let (tx, mut rx) = used_channel(&engine);
-    let mut clone = tx.clone();
+    let mut clone = tx.new_lane();
     drop(tx);
     let sender = thread::spawn(move || clone.send(1).unwrap());
     pass_each_shard(&engine);
@@ -46,7 +46,7 @@ fn a_receiver_closes_after_the_message_of_its_last_clone() {
 fn a_pass_closes_no_input_before_a_posted_message() {
     let engine = engine(2, 2);
     let (tx, rx) = used_channel(&engine);
-    let (mut clone, mut merge) = (tx.clone(), rx.map_then(|value| value, 2));
+    let (mut clone, mut merge) = (tx.new_lane(), rx.map_then(|value| value, 2));
     assert_eq!(merge.try_recv(), Err(TryRecvError::Empty));
     drop(tx);
     let passer = thread::spawn(move || pass_each_shard(&engine));
@@ -63,7 +63,7 @@ fn a_pass_closes_no_input_before_a_posted_message() {
 fn a_suspended_clone_joins_the_shard_that_has_absorbed_its_own() {
     let engine = engine(2, 2);
     let (tx, mut rx) = used_channel(&engine);
-    let (mut clone, mut kept) = (tx.clone(), None);
+    let (mut clone, mut kept) = (tx.new_lane(), None);
     while_suspended(move || clone.send(1).unwrap(), || kept = absorb(&engine, &rx).join().ok());
     assert_eq!(rx.try_recv(), Ok((Seq::new(2), 1)));
 }
@@ -90,7 +90,7 @@ fn the_end_of_the_last_source_publishes_all_posts() {
 fn a_parked_receiver_learns_of_the_end_of_an_unused_clone() {
     let engine = engine(2, 2);
     let (tx, mut rx) = used_channel(&engine);
-    let clone = tx.clone();
+    let clone = tx.new_lane();
     let dropping = thread::spawn(move || drop(clone));
     drop(tx);
     assert!(rx.recv().is_err());
@@ -123,7 +123,7 @@ fn a_gate_opens_for_a_sender_that_is_dropped_meanwhile() {
 fn a_gate_finds_a_lane_that_another_thread_has_posted() {
     let engine = engine(2, 2);
     let (tx, _rx) = used_channel(&engine);
-    let clone = Arc::new(tx.clone());
+    let clone = Arc::new(tx.new_lane());
     let gating = thread::spawn({
         let (clone, marker) = (clone.clone(), engine.marker());
         move || marker.gate(&[clone.source()]).unwrap()
@@ -137,7 +137,7 @@ fn a_first_message_is_received_or_returned_by_a_close() {
     must_reach(&["received", "returned"]);
     let engine = engine(2, 2);
     let (tx, mut rx) = used_channel(&engine);
-    let mut clone = tx.clone();
+    let mut clone = tx.new_lane();
     let sender = thread::spawn(move || (clone.send(1).is_ok(), clone));
     let closing = engine.close_when_quiet(Duration::ZERO);
     let (is_sent, clone) = sender.join().unwrap();
@@ -154,7 +154,7 @@ fn a_clone_learns_of_the_end_of_the_engine() {
     let engine = engine(2, 2);
     let (tx, _rx) = used_channel(&engine);
     let cloning = thread::spawn(move || {
-        let (unused, mut used) = (tx.clone(), tx.clone());
+        let (unused, mut used) = (tx.new_lane(), tx.new_lane());
         used.send(1).ok();
         [unused, used]
     });

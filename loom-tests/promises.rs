@@ -61,7 +61,7 @@ fn finish(receiver: &mut Receiver<u64>, mut told: Vec<(Seq, Option<u64>)>) -> Ve
 fn o1_dense() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = engine.channel::<u64>();
-    let mut tx2 = tx.clone();
+    let mut tx2 = tx.new_lane();
     let other = thread::spawn(move || {
         send_with_pass(&mut tx2, 20).unwrap();
         tx2
@@ -141,7 +141,7 @@ fn o5_clock_safety() {
 fn o5_with_a_backlog() {
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
-    let mut tx2 = tx.clone();
+    let mut tx2 = tx.new_lane();
     send_with_pass(&mut tx2, 1).unwrap();
     let sender = thread::spawn(move || {
         send_with_pass(&mut tx, 2).unwrap();
@@ -156,7 +156,7 @@ fn o5_with_a_backlog() {
 fn o5_with_overflow() {
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
-    let mut tx2 = tx.clone();
+    let mut tx2 = tx.new_lane();
     send_with_pass(&mut tx2, 1).unwrap();
     let sender = thread::spawn(move || {
         tx.send(2).unwrap();
@@ -174,7 +174,7 @@ fn o5_with_overflow_at_once() {
     must_reach(&["received while the sender is at it"]);
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
-    let mut tx2 = tx.clone();
+    let mut tx2 = tx.new_lane();
     tx.send(0).unwrap();
     rx.recv().unwrap();
     send_with_pass(&mut tx2, 1).unwrap();

@@ -94,7 +94,7 @@ fn the_floor_takes_the_place_of_a_reservation() {
 fn a_sweep_beside_a_pass_forgets_no_message() {
     let engine = engine(2, 4);
     let (mut tx, _rx) = used_channel(&engine);
-    let mut second = tx.clone();
+    let mut second = tx.new_lane();
     send_with_pass(&mut second, 0).unwrap();
     let sender = thread::spawn(move || (send_with_pass(&mut second, 1).unwrap(), second));
     tx.send(1).unwrap();

@@ -309,7 +309,7 @@ fn a_message_that_waits_for_a_shared_lane_arrives() {
 fn a_late_number_opens_a_shared_lane() {
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel();
-    let shared = tx.clone().into_shared();
+    let shared = tx.new_lane().into_shared();
     tx.send(0).unwrap();
     let author = hold_shard(&rx.address(), || {
         thread::spawn(move || {

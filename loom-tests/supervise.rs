@@ -135,7 +135,7 @@ fn the_notice_of_a_killed_device_follows_what_was_sent() {
 
 fn a_monitor_of_a_receiver_may_meet_the_end_of_a_device() {
     let (device, mut tx, mut rx) = owner();
-    let (line, _keeps_it_open) = (device.line(), tx.clone());
+    let (line, _keeps_it_open) = (device.line(), tx.new_lane());
     tx.send(7).unwrap();
     let ending = thread::spawn(move || drop(device));
     rx.monitor(&line).unwrap();

@@ -177,7 +177,7 @@ fn a_task_wakes_after_a_spurious_wake_up() {
     must_reach(&["slept"]);
     let engine = engine(2, 2);
     let (mut tx, mut rx) = engine.channel::<u64>();
-    let tx2 = tx.clone();
+    let tx2 = tx.new_lane();
     let receiver = thread::spawn(move || {
         assert_eq!(block_on(rx.recv_async()).unwrap().1, 0);
         rx
@@ -220,7 +220,7 @@ fn a_cancelled_number_is_dropped_once() {
     let drops = Arc::new(std::sync::atomic::AtomicUsize::new(0));
     let engine = by_hand();
     let (mut tx, rx) = engine.channel();
-    let mut first = tx.clone();
+    let mut first = tx.new_lane();
     first.send(Counted(drops.clone())).unwrap_or_else(|_| panic!("it is there"));
     engine.run_until_idle();
     let receiver = thread::spawn(move || {

@@ -40,7 +40,7 @@ fn a_parked_receiver_wakes_for_each_message() {
 fn a_parked_receiver_wakes_for_each_lane() {
     let engine = engine(1, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
-    let mut tx2 = tx.clone();
+    let mut tx2 = tx.new_lane();
     let receiver = thread::spawn(move || {
         rx.recv().unwrap();
         rx.recv().unwrap();
@@ -87,7 +87,7 @@ fn a_wait_for_the_clock_ends_beside_a_busy_receiver() {
 fn a_stamping_sender_gets_its_number() {
     let engine = engine(1, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
-    let mut first = tx.clone();
+    let mut first = tx.new_lane();
     send_with_pass(&mut first, 0).unwrap();
     let sender = thread::spawn(move || {
         let seq = tx.send_stamped(1).unwrap();

@@ -474,6 +474,6 @@ fn a_merge_has_each_last_message_as_soon_as_the_engine_has_ended() {
     let reads = Arc::new(Reads(Mutex::new((merge, Vec::new()))));
     let mut closed = Box::pin(senders[0].closed());
     poll_until_asleep(&mut closed, &Waker::from(reads.clone()));
-    engine.close(Duration::ZERO);
+    assert!(engine.close(Duration::ZERO).is_clean());
     assert_eq!(reads.0.lock().1, [Ok(true), Ok(true), Ok(true), Err(TryRecvError::Closed)]);
 }

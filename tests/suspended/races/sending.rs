@@ -146,7 +146,13 @@ impl Source {
     }
 
     fn replace_by_clone(&mut self) {
-        match_source!(self, tx => *tx = tx.new_lane(), _ => {});
+        match self {
+            Self::Sender(tx) => *tx = tx.new_lane(),
+            Self::SharedSender(tx) => *tx = tx.clone(),
+            Self::Broadcaster(tx) => *tx = tx.new_lane(),
+            Self::SharedBroadcaster(tx) => *tx = tx.clone(),
+            _ => {}
+        }
     }
 
     fn wait_for_end(&mut self, is_async: bool) {
