@@ -19,8 +19,8 @@
 #![cfg_attr(doc, doc = links!(
     Builder::cut_timeout, Builder::runtime, Builder::state_dir, Builder::subscriptions_max, Builder::unhandled_max,
     Engine::close, Gap, Node, Node::events, Node::id, Node::leave, Node::topic, Publisher::send,
-    Publisher::send_or_return, Receiver::close, Topic, Topic::attached, Topic::broadcaster, Topic::drain, Topic::flush,
-    Topic::group, Topic::remove, Topic::slowest, Topic::subscribe, Topic::undelivered,
+    Publisher::send_or_return, Receiver::close, SharedPublisher, Topic, Topic::attached, Topic::broadcaster,
+    Topic::drain, Topic::flush, Topic::group, Topic::remove, Topic::slowest, Topic::subscribe, Topic::undelivered,
     Topic::wait_for_running_subscribers, Topic::wait_for_subscribers, TopicOptions::capacity, TopicOptions::message_max,
     TopicStats::unheard, Undeliverable, mainspring::Outbox, mainspring::Receiver::handled, mainspring::Receiver::missed,
     mainspring::SharedReceiver,

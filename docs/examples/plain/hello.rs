@@ -9,16 +9,17 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (mut orders, placed) = engine.channel::<u32>();
     let (mut cancels, cancelled) = engine.channel::<u32>();
 
-    // A gateway places order 7, cancels it, and places order 8.
-    std::thread::spawn(move || {
-        orders.send_stamped(7)?; // returns when it has its number, not when it is read
-        cancels.send_stamped(7)?;
-        orders.send_stamped(8)
-    });
-
     // A select over two channels could bring the cancel first, or last. A merge cannot.
     let placed = placed.map(|id| format!("place {id}"));
     let mut matcher = placed.merge(cancelled.map(|id| format!("cancel {id}")))?;
+
+    // A gateway places order 7, cancels it, and places order 8.
+    std::thread::spawn(move || {
+        orders.send(7)?;
+        cancels.send(7)?;
+        orders.send(8)
+    });
+
     println!("{:?}", matcher.recv()?); // (Seq(1), "place 7")
     println!("{:?}", matcher.recv()?); // (Seq(2), "cancel 7")
     println!("{:?}", matcher.recv()?); // (Seq(3), "place 8")

@@ -66,10 +66,10 @@ pub(crate) fn start<A: Actor>(engine: &Engine, mut actor: A, audit: Audit) -> St
     let (sender, mut inbox) = engine.channel::<Request<A>>();
     let task = tokio::spawn(async move {
         while let Ok((number, (message, reply))) = inbox.recv_async().await {
-            // The audit's entry gets its number before the actor handles the message. So entries of messages that
-            // the actor sends have higher numbers: causes stand before effects.
+            // All actors share the audit's lane, and the entry is sent before the actor handles the message. So
+            // entries of messages that the actor sends have higher numbers: causes stand before effects.
             let entry = (A::NAME, number, format!("{message:?}"));
-            audit.send_stamped_async(entry).await.ok();
+            audit.send_async(entry).await.ok();
             let answer = actor.handle(message).await;
             reply.map(|reply| reply.send(answer).ok());
             // An inbox that is never empty is always ready. The task yields all the same, so that others run.

@@ -11,7 +11,7 @@ use crate::support::to_the_end;
 use example::{Map, Request};
 use mainspring::{AnswerError, Engine};
 
-fn put(map: &mut Map, key: &str, value: u64) -> (u64, Option<u64>) {
+fn put(map: &Map, key: &str, value: u64) -> (u64, Option<u64>) {
     let (seq, before) = map.ask(|reply| Request::Put(key.to_owned(), value, reply)).unwrap();
     (seq.get(), before)
 }
@@ -25,11 +25,11 @@ fn answers_are_of_one_order() {
         let (map, owner) = Map::start(&Engine::new());
         let clients: Vec<_> = (0..3)
             .map(|client| {
-                let mut map = map.clone();
+                let map = map.clone();
                 thread::spawn(move || {
                     let (mut sums, mut last) = (Vec::new(), 0);
                     for value in 1..=500 {
-                        let (seq, before) = put(&mut map, &format!("{client}"), value);
+                        let (seq, before) = put(&map, &format!("{client}"), value);
                         assert_eq!(before, value.checked_sub(1).filter(|&before| before > 0));
                         let (sum_seq, sum) = map.ask(Request::Sum).unwrap();
                         assert!(last < seq && seq < sum_seq.get() && sum >= value);
@@ -44,7 +44,6 @@ fn answers_are_of_one_order() {
             clients.into_iter().flat_map(|client| client.join().unwrap()).collect();
         sums.sort_unstable();
         assert!(sums.is_sorted_by_key(|&(_, sum)| sum), "a later answer saw less");
-        let mut map = map;
         assert_eq!(map.ask(Request::Sum).unwrap().1, 1_500);
         assert_eq!(map.ask(|reply| Request::Get("2".to_owned(), reply)).unwrap().1, Some(500));
         assert_eq!(map.ask(|reply| Request::Get("9".to_owned(), reply)).unwrap().1, None);
@@ -59,8 +58,8 @@ fn answers_are_of_one_order() {
 fn asking_an_owner_that_has_gone_returns_an_error() {
     to_the_end(|| {
         let engine = Engine::new();
-        let (mut map, owner) = Map::start(&engine);
-        put(&mut map, "a", 1);
+        let (map, owner) = Map::start(&engine);
+        put(&map, "a", 1);
         assert!(engine.close(std::time::Duration::from_secs(5)).is_clean());
         assert_eq!(owner.join().unwrap().len(), 1);
         assert_eq!(map.ask(Request::Sum), Err(AnswerError::Dropped));

@@ -23,6 +23,9 @@ use std::sync::Arc;
 /// - `Sender::source`, and the drop of a sender that a gate waits for, or whose receiver has left.
 /// - A sender that needs a number while a gate, a fence, a notice or an outbox's mark waits for a pass, or after it was
 ///   fenced or closed.
+/// - While a [place](crate::manual::how_it_works#words) waits for a pass, these run that pass: `send_stamped` and
+///   `stamped`, just before they park; a sweep; and a send beside a parked waiter for the clock. Otherwise a plain send
+///   runs no pass for a place.
 /// - Making the first sender of a receiver. Making any sender of a channel with `prefault` or `spin`, whose receiver
 ///   must not allocate.
 /// - A send to a `SharedReceiver`.
@@ -30,10 +33,12 @@ use std::sync::Arc;
 /// **These calls can wait for a suspended thread:**
 ///
 /// - Clones of one `SharedSender` wait for each other, also in `try_send` and beyond the limit of `send_timeout`.
+/// - A plain send on a shared lane waits behind a `send_stamped` of that lane which waits for its number.
+/// - A handle that [spins](crate::Options::spin) waits for the holder of its shard when it sends into a merge, since it
+///   must not allocate a place.
 /// - Making a sender and `stats` share the short lock of the receiver's table of lanes. So do the receiver's `len`,
 ///   `is_empty`, merging and drop, and receiving behind another receiver, from a group or from an outbox. The drop of a
 ///   sender can hold that lock, but does not wait for it.
-/// - `Sender::source` waits for a clone that is being made or dropped.
 /// - Making a receiver, a group or an outbox shares a short lock of the engine with `stats`.
 /// - Receiving the next run can take the short lock of the overflow queue, which a pass takes, too.
 /// - A group's backlog has a short lock. A broadcaster takes it to number its own message, or to take slots back. A
@@ -75,7 +80,8 @@ pub enum Drive {
     ///
     /// These are receivers that find nothing, and broadcasters and outboxes that wait. A `Sender` that waits for a
     /// sequence number [claims it without a pass](crate::manual::how_it_works#lock-free-senders), and so does a waiter
-    /// for the clock. While no thread needs progress, no message gets a sequence number, and the clock stands still.
+    /// for the clock. While no thread needs progress or sends into a merge, no message gets a sequence number, and the
+    /// clock stands still.
     #[default]
     Callers,
     /// A thread of its own runs it, beside the callers. Made by [`Drive::thread`] and [`Drive::named_thread`].
@@ -112,8 +118,8 @@ pub enum Drive {
     /// pass. A program with one thread uses the `try_` forms. Keep an engine handle: without one, no pass can run. The
     /// state of a [`Slot`](crate::Slot) needs no pass, so it comes before the marks that wait for one.
     ///
-    /// A pass assigns the numbers of each lane's messages together. The order of the lanes is not promised. If a script
-    /// needs an order over several targets, use an [`Outbox`](crate::Outbox).
+    /// A pass assigns the numbers of each lane's messages together. The order of the lanes is not promised, also in a
+    /// merge. If a script needs an order over several targets, use an [`Outbox`](crate::Outbox).
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {

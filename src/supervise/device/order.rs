@@ -25,7 +25,7 @@ impl Line {
     ///
     /// The end of the device [fences](crate::Marker::fence) the sender. Everything that was sent has a lower sequence
     /// number than the [end](crate::supervise::Report::seq). Later messages come back with
-    /// [`Fenced`](crate::Reason::Fenced). A clone of the sender is a sender of its own, and is not owned.
+    /// [`Fenced`](crate::Reason::Fenced). The device does not own a further sender from `new_lane`.
     ///
     /// Neither a receiver that does not read nor a sender that outlives the work delays the report. With
     /// [`Drive::Manual`](crate::Drive::Manual), the report comes only after the program has run the necessary passes.

@@ -105,7 +105,7 @@ impl Child {
     /// # use mainspring::{Engine, supervise::*};
     /// let (done, mut results) = Engine::new().channel();
     /// let worker = Child::task("worker", move |cx| {
-    ///     let mut done = done.clone(); // each life has its own sender
+    ///     let mut done = done.new_lane(); // each life has its own sender
     ///     async move {
     ///         done.send_async(format!("{} is up", cx.name())).await.unwrap();
     ///         cx.stopping().await;

@@ -25,8 +25,8 @@ use call::{Call, Handle};
 /// A [`Broadcaster`] also accepts a message if there is no subscriber. A publisher waits for one, or gives the message
 /// back. That also holds if the last subscriber on another node goes at the moment of the call.
 ///
-/// A publisher is not `Clone`, since it owns a lane. [`into_shared`](Self::into_shared) gives a handle whose clones have
-/// one order and one capacity, and [`new_lane`](Self::new_lane) gives a further publisher.
+/// A publisher is not `Clone`, since it owns a lane. [`into_shared`](Self::into_shared) gives a handle whose clones
+/// have one order and one capacity, and [`new_lane`](Self::new_lane) gives a further publisher.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -135,8 +135,8 @@ impl<T: Message> Publisher<T> {
     ///
     /// # Errors
     ///
-    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
-    /// closed. The error returns the value.
+    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the
+    /// engine is closed. The error returns the value.
     pub fn send_keyed_or_return_async<'a, K: Hash + ?Sized>(
         &'a mut self,
         key: &K,
@@ -215,8 +215,8 @@ impl<T: Message> Publisher<T> {
     ///
     /// # Errors
     ///
-    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
-    /// closed. The error returns the value.
+    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the
+    /// engine is closed. The error returns the value.
     pub fn send_or_return(&mut self, value: T) -> Result<(), SendError<T>> {
         self.call().offer(None, value)
     }
@@ -229,8 +229,8 @@ impl<T: Message> Publisher<T> {
     ///
     /// # Errors
     ///
-    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
-    /// closed. The error returns the value.
+    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the
+    /// engine is closed. The error returns the value.
     pub async fn send_or_return_async(&mut self, value: T) -> Result<(), SendError<T>> {
         self.call().offer_async(None, &mut Some(value)).await
     }

@@ -103,8 +103,8 @@ impl<T: Message> SharedPublisher<T> {
     ///
     /// # Errors
     ///
-    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine
-    /// is closed. The error returns the value.
+    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the
+    /// engine is closed. The error returns the value.
     pub fn send_or_return(&self, value: T) -> Result<(), SendError<T>> {
         self.call().offer(None, value)
     }
@@ -117,8 +117,8 @@ impl<T: Message> SharedPublisher<T> {
     ///
     /// # Errors
     ///
-    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine
-    /// is closed. The error returns the value.
+    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the
+    /// engine is closed. The error returns the value.
     pub async fn send_or_return_async(&self, value: T) -> Result<(), SendError<T>> {
         self.call().offer_async(None, &mut Some(value)).await
     }
@@ -165,8 +165,8 @@ impl<T: Message> SharedPublisher<T> {
     ///
     /// # Errors
     ///
-    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine
-    /// is closed. The error returns the value.
+    /// [`NoMember`](crate::Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the
+    /// engine is closed. The error returns the value.
     pub fn send_keyed_or_return_async<'a, K: Hash + ?Sized>(
         &'a self,
         key: &K,
