@@ -55,12 +55,12 @@ fn assert_yields(merge: &mut Merge<u64>, values: &[u64]) {
 fn sends_keep_their_order_beside_the_receiver() {
     must_reach(&["placed", "numbered"]);
     let engine = engine(2, 2);
-    let (senders, mut merge, _) = used_merge(&engine);
+    let (mut senders, mut merge, _) = used_merge(&engine);
+    senders[0].send(0).unwrap();
     let sender = send_both(&engine, senders);
-    let first = merge.try_recv().ok().map(|(_, value)| value);
+    assert_yields(&mut merge, &[0]);
     let (has_placed, _senders) = sender.join().unwrap();
-    assert_eq!(first.unwrap_or_else(|| merge.try_recv().unwrap().1), 1);
-    assert_yields(&mut merge, &[2]);
+    assert_yields(&mut merge, &[1, 2]);
     reach(if has_placed { "placed" } else { "numbered" });
 }
 

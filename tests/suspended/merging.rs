@@ -1,4 +1,5 @@
-//! O6 beside a suspended thread: the receiver of a merge stops no plain send, and a send behind a place stops no receiver.
+//! O6 beside a suspended thread: the receiver of a merge stops no plain send, and a send behind a place stops no
+//! receiver.
 
 use std::sync::mpsc;
 use std::thread;

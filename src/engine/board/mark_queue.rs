@@ -69,7 +69,8 @@ impl<const LINK: usize> Drop for Chain<LINK> {
     }
 }
 
-/// In `pending`: there are marks, or a pass is assigning the numbers of those that it has taken. Written under the lock.
+/// In `pending`: there are marks, or a pass is assigning the numbers of those that it has taken. Written under the
+/// lock.
 const MARKS: u8 = 1;
 /// In `pending`: a send has left its place since a pass has last begun to take the places.
 const PLACES: u8 = 2;
@@ -154,8 +155,8 @@ impl PendingMarks {
         self.pending.fetch_or(PLACES, ord!("places.note", Release));
     }
 
-    /// True if there are places. Then the holder of the shard takes them, and calls [`finish_places`](Self::finish_places)
-    /// when they have their numbers.
+    /// True if there are places. Then the holder of the shard takes them, and calls
+    /// [`finish_places`](Self::finish_places) when they have their numbers.
     pub(crate) fn begin_places(&self) -> bool {
         let begin = |word| (word & PLACES != 0).then_some(word ^ (PLACES | TAKEN_PLACES));
         // Acquire: pairs with `note_place`, so the list has each place whose flag this clears. Relaxed on failure:

@@ -1,6 +1,6 @@
 //! Posts: how a `Sender` with a bell joins and ends, without a lock and without a pass.
 //!
-//! A sender posts its join with its first message, so a clone that never sends leaves nothing here. It then rings, and
+//! A sender posts its join with its first message, so a sender that never sends leaves nothing here. It then rings, and
 //! its receiver runs the pass that takes the posts. They come before the [changes](super::topology) of that pass, and
 //! before its reservations.
 //!

@@ -38,8 +38,8 @@ impl Dispatcher {
         }
     }
 
-    /// Assigns numbers to the marks, and then finishes the open changes. The pass has read the tails, so this finds each
-    /// mark and each place that came before one of its messages.
+    /// Assigns numbers to the marks, and then finishes the open changes. The pass has read the tails, so this finds
+    /// each mark and each place that came before one of its messages.
     #[inline]
     pub(super) fn assign_marks_and_finish_changes(&mut self) {
         let has_places = self.board.marks.has_pending() && self.take_places_and_assign_marks();

@@ -26,8 +26,8 @@ use crate::engine::wait::Node;
 use crate::sync::{Arc, PLACE_POLLS, pause};
 
 impl Shard {
-    /// Orders what was sent before some lanes of this shard got the flag `ORDERED`. `sent` reads their tails. The caller
-    /// has a pass run next.
+    /// Orders what was sent before some lanes of this shard got the flag `ORDERED`. `sent` reads their tails. The
+    /// caller has a pass run next.
     pub(crate) fn begin_order(&self, sent: impl FnOnce() -> Vec<Sent>) {
         // Pairs with the light barrier of each writer: this finds its message, or the writer finds the flag.
         heavy!("order.begin.heavy");

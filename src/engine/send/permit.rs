@@ -50,8 +50,8 @@ impl<T: Send + 'static> Permit<'_, T> {
 
     /// Sends as many values as fit into the lane and into one run. Returns how many; none if the lane has closed.
     ///
-    /// They get adjacent sequence numbers if all earlier messages of the lane have theirs. They stay lazy in a merge: no
-    /// program has an order for what a node receives.
+    /// They get adjacent sequence numbers if all earlier messages of the lane have theirs. They stay lazy in a merge:
+    /// no program has an order for what a node receives.
     #[inline]
     pub(crate) fn send_run(self, values: impl Iterator<Item = T>) -> Option<u64> {
         let mut values = values.take(crate::engine::dispatcher::TURN_MAX as usize);

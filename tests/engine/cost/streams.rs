@@ -28,7 +28,8 @@ fn a_member_polls_no_rare_broadcaster() {
 fn a_merge_stops_polling_the_groups_that_have_become_quiet() {
     let engine = Engine::new();
     let mut feeds = Vec::from_iter((0..100).map(|_| engine.group().broadcaster()));
-    let mut merge = Merge::new(feeds.iter().map(|feed| feed.group().subscribe())).unwrap();
+    let mut merge =
+        Merge::new(feeds.iter().map(|feed| feed.group().subscribe().unordered())).unwrap();
     for feed in &mut feeds {
         (0..5).for_each(|quote| feed.send(quote).unwrap());
         assert!(parts::is_streaming(feed));

@@ -8,6 +8,7 @@ use std::task::{Wake, Waker};
 use std::thread;
 use std::time::Duration;
 
+use futures_util::StreamExt;
 use parking_lot::Mutex;
 
 use crate::support::executors::poll_until_asleep;
@@ -466,14 +467,10 @@ fn a_merge_has_each_last_message_as_soon_as_the_engine_has_ended() {
     }
 
     let engine = Engine::new();
-    let (mut senders, receivers): (Vec<_>, Vec<_>) =
-        (0..3).map(|_| engine.channel::<bool>()).unzip();
-    let mut merge = Merge::new(receivers.into_iter().map(|it| it.map_then(|it| it, true))).unwrap();
-    assert_eq!(merge.try_recv(), Err(TryRecvError::Empty));
-    // The close ends the lanes before their receivers, so this waker runs in between.
+    let (_senders, receivers): (Vec<_>, Vec<_>) = (0..3).map(|_| engine.channel::<bool>()).unzip();
+    let merge = Merge::new(receivers.into_iter().map(|it| it.map_then(|it| it, true))).unwrap();
     let reads = Arc::new(Reads(Mutex::new((merge, Vec::new()))));
-    let mut closed = Box::pin(senders[0].closed());
-    poll_until_asleep(&mut closed, &Waker::from(reads.clone()));
+    poll_until_asleep(&mut reads.0.lock().0.next(), &Waker::from(reads.clone()));
     assert!(engine.close(Duration::ZERO).is_clean());
     assert_eq!(reads.0.lock().1, [Ok(true), Ok(true), Ok(true), Err(TryRecvError::Closed)]);
 }

@@ -131,7 +131,8 @@ fn a_wait_outlasts_the_calls_in_the_queue_and_other_waits() {
     tx.send_stamped(1).unwrap();
     let mut sending = tx.send_async(2);
     poll_until_asleep(&mut sending, &counter().0);
-    assert_eq!([rx.recv(), rx.recv()].map(|it| it.unwrap().1), [1, 2]);
+    assert_eq!(rx.recv().unwrap().1, 1);
+    assert_eq!((block_on(sending), rx.recv().unwrap().1), (Ok(()), 2));
     assert_eq!(wakes.count(), before);
     drop(rx);
     assert_eq!(wakes.count(), before + 1);

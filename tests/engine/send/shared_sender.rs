@@ -13,33 +13,66 @@ use std::thread;
 use std::time::Duration;
 
 use crate::support::executors::{now_or_never, poll_until_asleep};
-use crate::support::{TILL_ASLEEP, forget};
+use crate::support::{TILL_ASLEEP, by_hand_with, forget};
 use mainspring::{Engine, SendTimeoutError, SharedSender, TrySendError};
 
 fn engine(capacity: usize) -> Engine {
     Engine::builder().capacity(capacity).build().unwrap()
 }
 
-/// Goal: giving up a send tells whether the value was sent, since another thread sends it when a slot is free. Method:
-/// a waiting send, given up before there is a free slot, and after.
+/// The call is given up before it has got its slot, and after. The slot then goes to the next call.
 #[test]
-fn a_timeout_reports_whether_the_value_was_sent() {
+fn a_cancelled_send_has_sent_nothing() {
+    for has_slot in [false, true] {
+        let (mut tx, mut rx) = engine(1).channel();
+        tx.send(1).unwrap();
+        let shared = tx.into_shared();
+        let [mut sending, mut next] = [2, 3].map(|value| shared.send_async(value));
+        poll_until_asleep(&mut sending, Waker::noop());
+        poll_until_asleep(&mut next, Waker::noop());
+        let early = has_slot.then(|| rx.try_recv());
+        assert_eq!(sending.into_inner(), Some(2));
+
+        assert_eq!(early.unwrap_or_else(|| rx.try_recv()).unwrap().1, 1);
+        assert!(rx.try_recv().is_err());
+        assert_eq!((now_or_never(&mut next), rx.try_recv().unwrap().1), (Some(Ok(())), 3));
+    }
+}
+
+#[test]
+fn a_stamped_send_that_is_given_up_tells_whether_it_has_sent() {
     for is_sent in [false, true] {
         let (mut tx, mut rx) = engine(1).channel();
         tx.send(1).unwrap();
         let shared = tx.into_shared();
-        let mut sending = shared.send_async(2);
-        poll_until_asleep(&mut sending, Waker::noop());
-        if is_sent {
-            assert_eq!(rx.try_recv().unwrap().1, 1);
-            assert_eq!(sending.into_inner(), None);
-            assert_eq!(rx.try_recv().unwrap().1, 2);
-        } else {
-            assert_eq!(sending.into_inner(), Some(2));
-            assert_eq!(rx.try_recv().unwrap().1, 1);
-        }
-        assert!(rx.try_recv().is_err());
+        let mut stamping = shared.send_stamped_async(2);
+        poll_until_asleep(&mut stamping, Waker::noop());
+        let early = is_sent.then(|| rx.try_recv());
+        assert_eq!(stamping.into_inner(), (!is_sent).then_some(2));
+
+        assert_eq!(early.unwrap_or_else(|| rx.try_recv()).unwrap().1, 1);
+        assert_eq!(rx.try_recv().ok().map(|it| it.1), is_sent.then_some(2));
     }
+}
+
+/// S2: the poll must not wait for the pass that the stamped call needs.
+#[test]
+fn a_task_with_a_slot_is_pending_while_a_stamped_call_waits_for_its_number() {
+    let engine = by_hand_with(2, 2);
+    let (tx, mut rx) = engine.channel();
+    let shared = tx.into_shared();
+    let permits = shared.reserve_many(2).unwrap();
+    let (mut sending, mut stamping) = (shared.send_async(2), shared.send_stamped_async(1));
+    poll_until_asleep(&mut sending, Waker::noop());
+    poll_until_asleep(&mut stamping, Waker::noop());
+    drop(permits);
+    poll_until_asleep(&mut sending, Waker::noop());
+
+    engine.run_until_idle();
+    assert_eq!(now_or_never(&mut stamping), Some(Ok(1.into())));
+    assert_eq!(now_or_never(&mut sending), Some(Ok(())));
+    engine.run_until_idle();
+    assert_eq!([rx.try_recv(), rx.try_recv()].map(|it| it.unwrap().1), [1, 2]);
 }
 
 #[test]
@@ -111,9 +144,10 @@ fn blocked_sends_are_served_in_the_order_of_the_calls() {
     assert_eq!(shared.try_send(10), Err(TrySendError::Full(10)));
     for n in 0..10 {
         assert_eq!(rx.recv().unwrap().1, n);
-    }
-    for mut sending in waiting {
-        assert_eq!(now_or_never(&mut sending), Some(Ok(())));
+        // The later calls are polled first.
+        waiting.reverse();
+        waiting.retain_mut(|sending| now_or_never(sending).is_none());
+        waiting.reverse();
     }
     shared.try_send(11).unwrap();
 }
@@ -135,28 +169,28 @@ fn giving_up_returns_the_value_and_blocks_nothing() {
     drop(second);
     assert_eq!(shared.send_async(5).into_inner(), Some(5)); // never polled
     assert_eq!(rx.recv().unwrap().1, 0);
-    assert_eq!(rx.recv().unwrap().1, 3);
+    assert_eq!((now_or_never(&mut third), rx.recv().unwrap().1), (Some(Ok(())), 3));
     assert_eq!(third.into_inner(), None); // it was sent
     assert!(rx.try_recv().is_err());
 }
 
 #[test]
-fn a_forgotten_one_is_sent_in_its_turn() {
-    let engine = engine(1);
-    let (tx, mut rx) = engine.channel();
+fn a_future_that_is_not_polled_keeps_its_slot_and_a_stamped_one_is_sent() {
+    let (tx, mut rx) = engine(2).channel();
     let shared = tx.into_shared();
-    shared.send(0).unwrap();
-    let mut forgotten = shared.send_async(1);
-    poll_until_asleep(&mut forgotten, Waker::noop());
-    forget(forgotten);
+    shared.send_batch([0, 1]).unwrap();
+    let mut left_aside = shared.send_async(4);
+    poll_until_asleep(&mut left_aside, Waker::noop());
     let mut stamping = shared.send_stamped_async(2);
     poll_until_asleep(&mut stamping, Waker::noop());
     forget(stamping);
-    let author = thread::spawn(move || shared.send(3).map(|()| shared));
-    for n in 0..4 {
-        assert_eq!(rx.recv().unwrap().1, n);
-    }
-    author.join().unwrap().unwrap();
+    thread::scope(|threads| {
+        threads.spawn(|| shared.send(3).unwrap());
+        assert!(rx.messages().take(4).map(|(_, n)| n).eq(0..4));
+    });
+
+    assert_eq!(shared.free_slots(), 1);
+    assert_eq!((now_or_never(&mut left_aside), rx.recv().unwrap().1), (Some(Ok(())), 4));
 }
 
 #[test]
@@ -242,7 +276,7 @@ fn a_waker_may_use_the_sender() {
     }
     assert_eq!(rx.recv().unwrap().1, 0);
     assert_eq!(rx.recv().unwrap().1, 1);
-    assert_eq!(rx.recv().unwrap().1, 2);
     assert!(nosy.woken.load(Ordering::Relaxed) > 0);
     assert!(Pin::new(&mut sending).poll(&mut cx).is_ready());
+    assert_eq!(rx.recv().unwrap().1, 2);
 }

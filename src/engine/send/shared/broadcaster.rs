@@ -36,7 +36,8 @@ use crate::engine::send::group::Group;
 ///
 /// Messages get their sequence numbers in the order in which they enter the lane. So if a call has returned before
 /// another one begins, the first has the lower number. Free slots are granted in the order of the calls, but calls that
-/// overlap can change places: a task writes its value only when it is polled.
+/// overlap can change places: a task writes its value only when it is polled. If a stamped call waits for its number at
+/// that moment, the task queues anew. A [merge](crate::Merge#order) keeps the order with other handles, too.
 ///
 /// # Blocking
 ///
@@ -150,8 +151,8 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
     ///
     /// # Deadlocks
     ///
-    /// A future that has waited keeps its slot until it is polled again, or dropped. If such futures have all slots, each
-    /// further call waits for them.
+    /// A future that has waited keeps its slot until it is polled again, or dropped. If such futures have all slots,
+    /// each further call waits for them.
     ///
     /// # Errors
     ///

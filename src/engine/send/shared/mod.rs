@@ -1,7 +1,7 @@
 //! One lane for several threads: `SharedSender` and `SharedBroadcaster`, and the queue in front of their lane.
 //!
 //! ```text
-//!   calls ──▶ queue: values in the order of the calls ──flush──▶ lane
+//!   calls ──▶ queue: values and requests for slots, in the order of the calls ──flush──▶ lane
 //! ```
 //!
 //! A call writes its value into the lane if no other value waits and the lane has a free slot. Otherwise the value goes
@@ -15,8 +15,8 @@
 //! **A waker never waits for the queue**, since that thread can be the receiver. If it finds the queue locked, it
 //! leaves the flush to the holder.
 //!
-//! **Outcomes.** Each queued call has a *place*, which counts these calls. At any moment, under the queue's lock, a
-//! value is in the queue, or in the lane, or its call has the outcome. [`state`] has all of that.
+//! **Outcomes.** Each queued call has a place in the queue, which counts these calls. At any moment, under the queue's
+//! lock, a value is in the queue, or in the lane, or its call has the outcome. [`state`] has all of that.
 //!
 //! **User code** runs after the lock was released: wakers, destructors, and passes, which wake others. It can call the
 //! queue again. Then the flush that is running repeats, so flushes never nest. A destructor's panic ends there: the

@@ -160,7 +160,7 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
         self.keep();
         state.reserved -= 1;
 
-        let is_waited_for = !state.is_idle();
+        let (is_waited_for, has_old) = (!state.is_idle(), !state.old.is_empty());
         let sent = match state.push(value) {
             Ok(()) => queue.publish(state),
             // Only a closed lane has lost its free slots.
@@ -168,6 +168,10 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
         };
         if is_waited_for {
             queue.flush(None);
+        }
+        // Last, since a destructor may wait for a slot.
+        if has_old {
+            queue.unlock_and_drop_old(queue.lock());
         }
         sent
     }

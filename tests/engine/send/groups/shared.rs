@@ -72,13 +72,15 @@ fn a_group_without_members_that_block_takes_any_number_of_messages() {
 }
 
 #[test]
-fn a_manual_pass_sends_the_value_that_waits() {
+fn a_manual_pass_frees_the_slot_for_the_call_that_waits() {
     let engine = by_hand();
     let (group, all) = room(&engine, 2);
     let mut skipping = group.subscribe_skipping();
     all.send_batch([1, 2]).unwrap();
     let mut sending = all.send_async(3);
     poll_until_asleep(&mut sending, &counter().0);
+    engine.run_until_idle();
+    assert_eq!(block_on(sending), Ok(()));
     engine.run_until_idle();
     assert_eq!((skipping.try_recv(), skipping.try_recv()), (Ok((seq(2), 2)), Ok((seq(3), 3))));
 }
@@ -97,7 +99,7 @@ fn the_slowest_member_blocks_until_it_is_removed() {
     poll_until_asleep(&mut kept, &counter().0);
     assert_eq!(cancelled.into_inner(), Some(2));
     group.remove(&slow.address());
-    assert_eq!(fast.try_recv(), Ok((seq(2), 3)));
+    assert_eq!((block_on(kept), fast.try_recv()), (Ok(()), Ok((seq(2), 3))));
 }
 
 #[test]

@@ -139,7 +139,7 @@ fn the_last_handle_drops_everything_if_destructors_panic() {
         let ends = Arc::new(AtomicUsize::new(0));
         for _ in 0..5 {
             let ends = ends.clone();
-            let mut forgotten = shared.send_async(OnDrop::new(move || {
+            let mut forgotten = shared.send_stamped_async(OnDrop::new(move || {
                 ends.fetch_add(1, Ordering::Relaxed);
                 panic!("as planned");
             }));
@@ -218,14 +218,9 @@ fn wakers_that_send_do_not_nest() {
                 assert!(Pin::new(&mut *sending).poll(&mut cx).is_pending());
             }
         }
-        let mut got = Vec::new();
-        while got.last() != Some(&TASKS) {
+        for (n, sending) in (0..).zip(&mut waiting) {
             engine.run_until_idle();
-            let value = rx.recv().unwrap().1;
-            got.push(value);
-        }
-        assert_eq!(got, (0..=TASKS).collect::<Vec<_>>());
-        for sending in &mut waiting {
+            assert_eq!(rx.recv().unwrap().1, n);
             assert_eq!(now_or_never(sending), Some(Ok(())));
         }
         assert!(chatty.woken.load(Ordering::Relaxed) >= TASKS as usize);

@@ -83,7 +83,7 @@ fn nothing_is_left_when_all_handles_have_gone() {
     }
 }
 
-/// Goal: a forgotten future leaks its own slot and its waker only: the value is dropped with the last handle.
+/// Goal: a forgotten stamped send leaks only its waker: the value is dropped with the last handle.
 #[test]
 fn a_forgotten_value_goes_with_the_last_handle() {
     let token = Arc::new(());
@@ -92,7 +92,7 @@ fn a_forgotten_value_goes_with_the_last_handle() {
     let shared = tx.into_shared();
     shared.send(token.clone()).unwrap();
     for _ in 0..3 {
-        let mut sending = shared.send_async(token.clone());
+        let mut sending = shared.send_stamped_async(token.clone());
         poll_until_asleep(&mut sending, Waker::noop());
         forget(sending);
     }

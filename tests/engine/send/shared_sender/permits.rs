@@ -52,6 +52,7 @@ fn each_end_of_a_permit_serves_the_call_that_waits() {
         let sending = std::cell::RefCell::new(tx.send_async(7));
         end(tx.clone(), &|| poll_until_asleep(&mut *sending.borrow_mut(), &waker));
         assert!(wakes.count() > 0);
+        assert_eq!(now_or_never(&mut *sending.borrow_mut()), Some(Ok(())));
         assert_eq!(received(&mut rx), [7]);
     }
 }
@@ -62,7 +63,8 @@ fn a_lane_that_permits_had_filled_wakes_its_queue() {
     let (permit, mut sending) = (tx.reserve().unwrap(), tx.send_async(2));
     poll_until_asleep(&mut sending, &counter().0);
     permit.send(1).unwrap();
-    assert_eq!(received(&mut rx), [1, 2]);
+    assert_eq!(received(&mut rx), [1]);
+    assert_eq!((now_or_never(&mut sending), received(&mut rx)), (Some(Ok(())), vec![2]));
 }
 
 #[test]
@@ -74,7 +76,7 @@ fn a_call_for_many_slots_keeps_its_place_until_it_is_cancelled() {
     poll_until_asleep(&mut later, &waker);
     assert_eq!(tx.len(), 2);
     drop(many);
-    assert_eq!(tx.len(), 3);
+    assert_eq!((now_or_never(&mut later), tx.len()), (Some(Ok(())), 3));
 
     let mut all = pin!(tx.reserve_many_async(4));
     poll_until_asleep(&mut all, &waker);

@@ -77,17 +77,16 @@ fn write(
                 let mut sending = shared.send_async(value);
                 match poll_some(&mut sending, random.u64(..7)) {
                     Some(sent) => Some(sent.map(|()| None).map_err(|error| error.into_inner())),
-                    None if random.u64(..8) == 0 => {
-                        account.forgotten += 1;
-                        forget(sending);
-                        None
-                    }
-                    None => Some(sending.into_inner().map_or(Ok(None), Err)),
+                    None => Some(Err(sending.into_inner().expect("a pending send has not sent"))),
                 }
             }
             _ => {
                 let mut stamping = shared.send_stamped_async(value);
                 let polled = poll_some(&mut stamping, random.u64(..7));
+                if polled.is_none() && random.u64(..8) == 0 {
+                    account.forgotten += 1;
+                    forget(stamping);
+                }
                 polled.map(|sent| sent.map(Some).map_err(|error| error.into_inner()))
             }
         };

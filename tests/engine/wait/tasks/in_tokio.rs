@@ -1,7 +1,8 @@
 //! A task of tokio uses tokio's cooperative budget. Blocking calls and other executors do not depend on it.
 
-use std::future::ready;
-use std::pin::pin;
+use std::future::{poll_fn, ready};
+use std::pin::{Pin, pin};
+use std::task::Poll;
 
 use mainspring::{Engine, Receiver, Seq};
 use smol::future::zip;
@@ -38,6 +39,22 @@ async fn a_biased_select_passes_over_no_branch_that_is_ready() {
             tokio::task::yield_now().await;
         }
     }
+}
+
+/// Calls that overlap may change places, but tokio's budget gives them no reason to.
+#[tokio::test]
+async fn joined_sends_of_a_shared_sender_keep_their_order() {
+    let (tx, rx) = Engine::new().channel();
+    let tx = tx.into_shared();
+    let mut sends = Vec::from_iter((0..JOBS).map(|job| tx.send_async(job)));
+    poll_fn(|cx| {
+        sends.retain_mut(|sending| Pin::new(sending).poll(cx).is_pending());
+        if sends.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+    drop(sends);
+    drop(tx);
+    assert!(rx.into_iter().map(|(_, job)| job).eq(0..JOBS));
 }
 
 #[tokio::test]
