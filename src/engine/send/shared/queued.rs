@@ -26,6 +26,11 @@ impl<T: Send + 'static> SharedQueue<T> {
         self.shard().wait(&mut QueuedSend { queue: self, place }, deadline)
     }
 
+    /// Whether a task that has left its waker in the queue needs no other step of a wait.
+    pub(super) fn is_left_to_queue(self: &Arc<Self>, place: &Place, task_wait: &mut TaskWait) -> bool {
+        self.shard().leaves_task_to_queue(&QueuedSend { queue: self, place }, task_wait)
+    }
+
     /// Is ready when a call has its outcome. Fails if the engine is closed.
     #[inline(always)]
     pub(super) fn poll(

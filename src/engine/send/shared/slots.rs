@@ -1,7 +1,7 @@
 //! Free slots of a shared lane that a call has reserved, or waits for.
 
 use std::future::poll_fn;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use super::queue::{Locked, Place, SharedQueue};
 use super::request::{Effects, Request};
@@ -70,7 +70,7 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
     /// Reserves the slots, or has the call wait for them in the queue.
     fn ask(queue: &'a Arc<SharedQueue<T>>, count: usize) -> Result<Self, SendError<()>> {
         Ok(Self::take(queue, count)?
-            .unwrap_or_else(|state| Self::enqueue(queue, state, count as u64)))
+            .unwrap_or_else(|state| Self::enqueue(queue, state, count as u64, None)))
     }
 
     /// Has a call wait for slots in the queue, and releases the lock.
@@ -78,8 +78,14 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
         queue: &'a Arc<SharedQueue<T>>,
         state: Locked<'_, T>,
         count: u64,
+        waker: Option<Waker>,
     ) -> Self {
-        Self { queue, count, place: Some(queue.enqueue(state, Request::Reserve(count), false)) }
+        Self { queue, count, place: Some(queue.enqueue(state, Request::Reserve(count), false, waker)) }
+    }
+
+    /// Whether the task can park without a [poll](Self::poll), since it has entered the queue with its waker.
+    pub(super) fn is_left_to_queue(&self, task_wait: &mut TaskWait) -> bool {
+        self.place.as_ref().is_some_and(|place| self.queue.is_left_to_queue(place, task_wait))
     }
 
     /// Is ready when the call has its slots. Fails if the engine is closed.
@@ -136,37 +142,41 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
     }
 
     /// Sends a value into the only slot, ahead of the calls that wait for slots of their own.
-    pub(super) fn send(self, key: Option<u64>, value: T) -> Result<(), SendError<T>> {
+    pub(super) fn send(mut self, key: Option<u64>, value: T) -> Result<(), SendError<T>> {
         let mut state = lock_without_awaited_seq(self.queue);
+        let is_waited_for = !state.is_idle();
         if let Some(writer) = state.writer().filter(|_| key.is_some()) {
             writer.producer.set_key(key);
         }
-        self.send_locked(state, value)
+        self.send_locked(state, value, is_waited_for)
     }
 
-    /// Sends a value into the only slot, whose wait has ended. Returns the value, and gives the slot back, if another
-    /// call waits for its sequence number: a poll must not wait for that.
-    pub(super) fn try_send(self, value: T) -> Result<Result<(), SendError<T>>, T> {
-        let state = self.queue.lock();
-        if state.awaits_any_seq() {
-            drop(state);
+    /// Sends a value into the only slot, if the call has that, and no call waits for a sequence number: a poll must not
+    /// wait for that.
+    pub(super) fn try_send(&mut self, value: T) -> Result<Result<(), SendError<T>>, T> {
+        let mut state = self.queue.lock();
+        if self.place.as_ref().is_some_and(|it| it.number > state.served()) || state.awaits_any_seq() {
             return Err(value);
         }
-        Ok(self.send_locked(state, value))
+
+        // The receiver of a `Sender` goes on waking the queue, unless a look withdraws the announcement of its wait.
+        let is_woken = self.queue.lane.has_bell() && state.writer().is_some_and(|it| !it.producer.is_look_due(1));
+        let needs_flush = !(is_woken || state.is_idle());
+        Ok(self.send_locked(state, value, needs_flush))
     }
 
-    fn send_locked(self, mut state: Locked<'_, T>, value: T) -> Result<(), SendError<T>> {
+    fn send_locked(&mut self, mut state: Locked<'_, T>, value: T, needs_flush: bool) -> Result<(), SendError<T>> {
         let queue = self.queue;
-        self.keep();
+        self.count = 0;
         state.reserved -= 1;
 
-        let (is_waited_for, has_old) = (!state.is_idle(), !state.old.is_empty());
+        let has_old = !state.old.is_empty();
         let sent = match state.push(value) {
             Ok(()) => queue.publish(state),
             // Only a closed lane has lost its free slots.
             Err(value) => Err({ state }.send_error(value)),
         };
-        if is_waited_for {
+        if needs_flush {
             queue.flush(None);
         }
         // Last, since a destructor may wait for a slot.
