@@ -19,6 +19,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::ops::Range;
 
 use super::Dispatcher;
 use super::destinations::{Destinations, Route};
@@ -161,13 +162,13 @@ impl OpenLanes {
         for (index, lane) in lanes.iter().enumerate().filter(|(_, it)| it.has_stamps()) {
             let mut stamps = lane.stamps(clock);
             stamps.prefetch();
-            if let Some(seq) = stamps.peek().filter(|&seq| seq <= up_to) {
+            if let Some(seq) = stamps.peek().map(|it| it.first).filter(|&seq| seq <= up_to) {
                 heads.push(Reverse((lane.route.destination, seq, index)));
                 lowest = lowest.min(seq);
             }
         }
 
-        while let Some(Reverse((destination, seq, index))) = heads.pop() {
+        while let Some(Reverse((destination, _, index))) = heads.pop() {
             let lane @ OpenLane { state, route, .. } = &lanes[index];
             let rival = heads.peek().filter(|Reverse((other, ..))| *other == destination);
             let until = rival.map_or(up_to, |Reverse((_, seq, _))| seq - 1);
@@ -175,15 +176,16 @@ impl OpenLanes {
             // A notice can have a number between two stamps, and its receiver looks for notices only between runs.
             let may_have_gaps = !writer.inbox().notices.has_any();
 
-            let (mut stamps, mut next) = (lane.stamps(clock), Some(seq));
-            while let Some(first_seq) = next.filter(|&seq| seq <= until) {
-                let run = stamps.take_run(first_seq, until, may_have_gaps);
+            let mut stamps = lane.stamps(clock);
+            let mut next = stamps.peek();
+            while let Some(first) = next.filter(|it| it.first <= until) {
+                let run = stamps.take_run(first, until, may_have_gaps);
                 writer.push(Run { key: route.key, ..run });
                 next = stamps.peek();
             }
             state.set_assigned(stamps.position, stamps.last);
 
-            match next.filter(|&seq| seq <= up_to) {
+            match next.map(|it| it.first).filter(|&seq| seq <= up_to) {
                 Some(seq) => heads.push(Reverse((destination, seq, index))),
                 // The writer may not have rung yet.
                 None => state.ring_merge(),
@@ -204,16 +206,16 @@ impl OpenLanes {
             let (id, mut stamps) = (lane.id(), lane.stamps(clock));
             while !stamps.have_ended() {
                 match stamps.peek() {
-                    Some(last) if last > up_to => break,
-                    Some(last) => {
+                    Some(stamp) if stamp.first > up_to => break,
+                    Some(stamp) => {
                         let (start, at) =
                             (stamps.position, if has_times { stamps.time() } else { 0 });
-                        Claim { id, start, end: start + 1, last, at }.add_to(claims);
-                        stamps.last = last;
+                        Claim { id, start, end: start + stamp.len, last: stamp.last(), at }
+                            .add_to(claims);
+                        stamps.pass(stamp);
                     }
-                    None => {}
+                    None => stamps.position += 1,
                 }
-                stamps.position += 1;
             }
         }
         claims.sort_unstable_by_key(|claim| claim.last);
@@ -270,13 +272,13 @@ impl OpenLanes {
         // Pairs with the fence of a writer: this thread finds its message, or the writer finds the lane closed.
         fence!("stamps.close.fence", SeqCst);
         for lane in self.lanes.iter().filter(|lane| lane.is_closed) {
-            let mut position = None;
+            let mut positions = None;
             let last = clock.take_over(|| {
-                position = lane.state.undecided_stamp(&lane.cells, clock);
-                position.map(|_| 1)
+                positions = lane.state.undecided_stamp(&lane.cells, clock);
+                positions.as_ref().map(|it| it.end - it.start)
             });
-            if let Some((start, last)) = position.zip(last) {
-                claims.push(Claim { id: lane.id(), start, end: start + 1, last, at: 0 });
+            if let Some((Range { start, end }, last)) = positions.zip(last) {
+                claims.push(Claim { id: lane.id(), start, end, last, at: 0 });
             }
         }
     }
@@ -302,9 +304,9 @@ impl OpenLane {
         }
     }
 
-    /// Whether the only stamp is one whose claim does not end while the caller [waits](Self::await_stamp).
+    /// Whether the next stamp is one whose claim does not end while the caller [waits](Self::await_stamp).
     fn is_stuck(&self, polls: &mut u32) -> bool {
-        self.state.has_one_stamp() && self.await_stamp(polls).is_none()
+        self.state.has_stamps() && self.await_stamp(polls).is_none()
     }
 
     /// Begins to read the stamps that the last look has found.

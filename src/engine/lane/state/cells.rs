@@ -2,6 +2,9 @@
 //!
 //! No thread clears a cell: it is old if it is not above the lane's last number.
 //!
+//! **A batch is one stamp.** Its last cell gets its last number, and its first cell says where it ends. Such an entry is
+//! old if that end is not ahead. The cells in between stay as they are.
+//!
 //! **The cells follow the backlog.** The writer goes on in a larger ring when it finds more than half of the cells in
 //! use. Each ring owns the next one. So the holder of the shard finds the later rings, and frees a ring by leaving it.
 //!
@@ -19,12 +22,18 @@ use spin::RwLock;
 use crate::engine::clock::{ClockCell, Seq, SeqCell, SeqState};
 use crate::engine::lane::Run;
 use crate::sync::{
-    Arc, CELLS_KEPT, Count, FIRST_CELLS, Loan, OnceBox, prefetch, prefetch_to_write,
+    Arc, CELLS_KEPT, Count, FIRST_CELLS, Loan, OnceBox, STAMPED_BATCH_MAX, prefetch,
+    prefetch_to_write,
 };
+
+/// In the first cell of a batch, plus the position behind that batch. It is above all numbers of an engine.
+const BATCH_END: u64 = 3 << 62;
 
 const CELLS_PER_LINE: u64 = 8;
 /// The holder has the processor fetch at most so many cells before it reads the first.
 const CELLS_AHEAD: u64 = 32 * CELLS_PER_LINE;
+
+const _: () = assert!(STAMPED_BATCH_MAX <= CELLS_KEPT, "a new ring has the cells for any stamp");
 
 /// A ring of cells, for the positions from `start` on, and before the start of the next.
 pub(crate) struct Cells {
@@ -57,6 +66,13 @@ pub(crate) struct CellWriter {
     free_end: u64,
     /// The number of slots of the lane.
     capacity: u64,
+}
+
+/// The adjacent numbers of one stamp.
+#[derive(Clone, Copy)]
+pub(crate) struct Stamp {
+    pub(crate) first: u64,
+    pub(crate) len: u64,
 }
 
 /// Reads the stamps of one lane that are not handed out. Only for the holder of the shard.
@@ -132,6 +148,29 @@ impl Cells {
         &self.numbers[self.index(position)]
     }
 
+    /// Returns the stamp that begins at a position, unless its cells are old. `last` is the number before it.
+    #[inline(always)]
+    pub(super) fn stamp_at(
+        &self,
+        position: u64,
+        last: u64,
+        read: impl Fn(&SeqCell) -> SeqState,
+    ) -> Option<Stamp> {
+        let value_at = |position| read(self.cell(position)).seq().map(Seq::get);
+        let (mut value, mut len) = (value_at(position)?, 1);
+        if let Some(end) = value.checked_sub(BATCH_END) {
+            len = end.checked_sub(position).filter(|&len| len > 0)?;
+            value = value_at(end - 1).filter(|&value| value < BATCH_END)?;
+        }
+        (value > last).then(|| Stamp { first: value + 1 - len, len })
+    }
+
+    /// Notes in the first cell of a batch where that ends.
+    #[inline(always)]
+    pub(super) fn set_batch(&self, positions: &Range<u64>) {
+        self.cell(positions.start).set_before_claim(BATCH_END + positions.end);
+    }
+
     /// Returns the time of a stamp, or 0 without timestamps.
     pub(super) fn time(&self, position: u64) -> u64 {
         self.times.get(self.index(position)).map_or(0, Count::get)
@@ -148,10 +187,11 @@ fn index_of(position: u64, cells: &[SeqCell]) -> usize {
     position as usize & cells.len().wrapping_sub(1)
 }
 
-/// Returns the number in a cell, unless that is an old one.
-#[inline(always)]
-pub(super) fn number_above(state: SeqState, last: u64) -> Option<u64> {
-    state.seq().map(Seq::get).filter(|&seq| seq > last)
+impl Stamp {
+    #[inline(always)]
+    pub(crate) fn last(self) -> u64 {
+        self.first + (self.len - 1)
+    }
 }
 
 impl OldestCells {
@@ -230,14 +270,14 @@ impl CellWriter {
         position < self.free_end
     }
 
-    /// Frees the cells before the position `assigned`, and begins a larger ring at `position` if that is due. False if
+    /// Frees the cells before the position `assigned`, and begins a larger ring for a stamp if that is due. False if
     /// the holder has freed the rings.
     #[cold]
-    pub(crate) fn make_free(&mut self, position: u64, assigned: u64) -> bool {
+    pub(crate) fn make_free(&mut self, stamp: &Range<u64>, assigned: u64) -> bool {
         let Some(mut ring) = self.ring.upgrade() else { return false };
-        if ring.len() < self.capacity && position - assigned.max(ring.start) > ring.len() / 2 {
+        if ring.len() < self.capacity && stamp.end - 1 - assigned.max(ring.start) > ring.len() / 2 {
             let len = (2 * ring.len()).max(CELLS_KEPT).min(self.capacity);
-            let next = || Box::new(Cells::new(position, len, !ring.times.is_empty()));
+            let next = || Box::new(Cells::new(stamp.start, len, !ring.times.is_empty()));
             ring = ring.next.get_or_init(next).clone();
             *self = Self::at(&ring, self.capacity);
         }
@@ -268,9 +308,9 @@ impl<'a> Stamps<'a> {
         self.position >= self.end
     }
 
-    /// Returns the number of the next message, if that is a stamp whose claim has happened.
+    /// Returns the stamp that begins with the next message, if there is one whose claim has happened.
     #[inline(always)]
-    pub(crate) fn peek(&mut self) -> Option<u64> {
+    pub(crate) fn peek(&mut self) -> Option<Stamp> {
         if self.position >= self.cells_end {
             if self.have_ended() {
                 return None;
@@ -278,7 +318,13 @@ impl<'a> Stamps<'a> {
             self.cells = self.cells.later_ring_of(self.position)?;
             self.cells_end = self.cells.end_or(self.end);
         }
-        number_above(self.cells.cell(self.position).get(self.clock), self.last)
+        self.cells.stamp_at(self.position, self.last, |cell| cell.get(self.clock))
+    }
+
+    /// Goes on behind the stamp that [`peek`](Self::peek) has found.
+    #[inline(always)]
+    pub(crate) fn pass(&mut self, stamp: Stamp) {
+        (self.position, self.last) = (self.position + stamp.len, stamp.last());
     }
 
     /// Returns the time of the stamp that [`peek`](Self::peek) has found, or 0 without timestamps.
@@ -296,33 +342,36 @@ impl<'a> Stamps<'a> {
         }
     }
 
-    /// Takes the next stamp, which has the number `first_seq`, and those up to `until` that fit into one run with it.
-    /// The run has no key yet.
+    /// Takes the stamp that [`peek`](Self::peek) has found, and those up to `until` that fit into one run with it. The
+    /// run has no key yet.
     #[inline(always)]
-    pub(crate) fn take_run(&mut self, first_seq: u64, until: u64, may_have_gaps: bool) -> Run {
-        let (numbers, start) = (&*self.cells.numbers, self.position);
-        let number_at = |position, after, until| {
-            let cell =
-                (position < self.cells_end).then(|| &numbers[index_of(position, numbers)])?;
-            cell.get_between(after, until)
+    pub(crate) fn take_run(&mut self, first: Stamp, until: u64, may_have_gaps: bool) -> Run {
+        let (start, first_seq) = (self.position, first.first);
+        let next = |this: &Self, until| {
+            let cells = (this.position < this.cells_end).then_some(this.cells)?;
+            cells
+                .stamp_at(this.position, this.last, SeqCell::get_final)
+                .filter(|it| it.last() <= until)
         };
 
-        let (mut end, mut last) = (start + 1, first_seq);
-        while last < until && number_at(end, last, last + 1).is_some() {
-            (end, last) = (end + 1, last + 1);
+        self.pass(first);
+        while self.last < until
+            && let Some(stamp) = next(self, until).filter(|it| it.first == self.last + 1)
+        {
+            self.pass(stamp);
         }
 
-        let (adjacent, mut mask) = (end - start, 0);
+        let (adjacent, mut mask) = (self.position - start, 0);
         let until = until.min(first_seq + u64::from(u64::BITS - 1));
-        while may_have_gaps && let Some(seq) = number_at(end, last, until) {
-            mask |= 1 << (seq - first_seq);
-            (end, last) = (end + 1, seq);
+        while may_have_gaps && let Some(stamp) = next(self, until) {
+            mask |= ((1 << stamp.len) - 1) << (stamp.first - first_seq);
+            self.pass(stamp);
         }
 
         // A claim that has ended just now can leave no gap.
-        let has_gaps = last - first_seq >= end - start;
+        let len = self.position - start;
+        let has_gaps = self.last - first_seq >= len;
         let detail = if has_gaps { mask | ((1 << adjacent) - 1) } else { 0 };
-        (self.position, self.last) = (end, last);
-        Run { len: (end - start) as u32, first_seq, detail, ..Run::default() }
+        Run { len: len as u32, first_seq, detail, ..Run::default() }
     }
 }

@@ -13,6 +13,8 @@ use crate::sync::{Arc, cooperative};
 
 /// A batch takes so many values from its iterator at once, unless the lane holds fewer.
 const TAKEN_MAX: u64 = 256;
+/// So many values are sent faster one by one than through the buffer.
+const SINGLES_MAX: usize = 6;
 
 struct SharedBatch<'a, T: Send + 'static, I> {
     queue: &'a Arc<SharedQueue<T>>,
@@ -29,7 +31,10 @@ impl<T: Send + 'static, To> SharedLane<T, To> {
     {
         let mut batch = SharedBatch::new(&self.queue, values);
         while let Some(value) = batch.send_available() {
-            batch = batch.count(self.send(value))?;
+            match self.send(value) {
+                Ok(()) => batch.sent += 1,
+                Err(error) => return Err(batch.end_with(error)),
+            }
         }
         Ok(batch.sent)
     }
@@ -45,7 +50,10 @@ impl<T: Send + 'static> SharedQueue<T> {
     {
         let mut batch = SharedBatch::new(self, values);
         while let Some(value) = batch.send_available() {
-            batch = batch.count(SharedSending::new(self, value).await)?;
+            match SharedSending::new(self, value).await {
+                Ok(()) => batch.sent += 1,
+                Err(error) => return Err(batch.end_with(error)),
+            }
         }
         if batch.sent == 0 {
             cooperative(async {}).await;
@@ -64,6 +72,9 @@ impl<'a, T: Send + 'static, I: Iterator<Item = T>> SharedBatch<'a, T, I> {
     /// The last value that was taken is always left to the caller. So a task yields now and then.
     fn send_available(&mut self) -> Option<T> {
         if self.taken.is_empty() && !self.has_ended {
+            if self.rest.size_hint().1.is_some_and(|len| len <= SINGLES_MAX) {
+                return self.rest.next();
+            }
             let count = self.queue.capacity.min(TAKEN_MAX) as usize;
             self.taken.extend(self.rest.by_ref().take(count));
             self.has_ended = self.taken.len() < count;
@@ -89,18 +100,9 @@ impl<'a, T: Send + 'static, I: Iterator<Item = T>> SharedBatch<'a, T, I> {
         refused.into_iter().rev().for_each(|error| self.taken.push_front(error.value));
     }
 
-    /// Counts the value that the caller has sent, or ends the batch with its error.
-    fn count(mut self, sent: Result<(), SendError<T>>) -> Result<Self, SendBatchError<T, I>> {
-        let Err(SendError { value, reason }) = sent else {
-            self.sent += 1;
-            return Ok(self);
-        };
+    /// Ends the batch with the error of the value that the caller has tried to send.
+    fn end_with(mut self, SendError { value, reason }: SendError<T>) -> SendBatchError<T, I> {
         self.taken.push_front(value);
-        Err(SendBatchError {
-            sent: self.sent,
-            returned: self.taken.into(),
-            rest: self.rest,
-            reason,
-        })
+        SendBatchError { sent: self.sent, returned: self.taken.into(), rest: self.rest, reason }
     }
 }

@@ -27,7 +27,11 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Whether a task that has left its waker in the queue needs no other step of a wait.
-    pub(super) fn is_left_to_queue(self: &Arc<Self>, place: &Place, task_wait: &mut TaskWait) -> bool {
+    pub(super) fn is_left_to_queue(
+        self: &Arc<Self>,
+        place: &Place,
+        task_wait: &mut TaskWait,
+    ) -> bool {
         self.shard().leaves_task_to_queue(&QueuedSend { queue: self, place }, task_wait)
     }
 

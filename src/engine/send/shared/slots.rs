@@ -80,7 +80,11 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
         count: u64,
         waker: Option<Waker>,
     ) -> Self {
-        Self { queue, count, place: Some(queue.enqueue(state, Request::Reserve(count), false, waker)) }
+        Self {
+            queue,
+            count,
+            place: Some(queue.enqueue(state, Request::Reserve(count), false, waker)),
+        }
     }
 
     /// Whether the task can park without a [poll](Self::poll), since it has entered the queue with its waker.
@@ -154,18 +158,26 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
     /// Sends a value into the only slot, if the call has that, and no call waits for a sequence number: a poll must not
     /// wait for that.
     pub(super) fn try_send(&mut self, value: T) -> Result<Result<(), SendError<T>>, T> {
-        let mut state = self.queue.lock();
-        if self.place.as_ref().is_some_and(|it| it.number > state.served()) || state.awaits_any_seq() {
+        let mut state = self.queue.lock_at_full_lane();
+        if self.place.as_ref().is_some_and(|it| it.number > state.served())
+            || state.awaits_any_seq()
+        {
             return Err(value);
         }
 
         // The receiver of a `Sender` goes on waking the queue, unless a look withdraws the announcement of its wait.
-        let is_woken = self.queue.lane.has_bell() && state.writer().is_some_and(|it| !it.producer.is_look_due(1));
+        let is_woken = self.queue.lane.has_bell()
+            && state.writer().is_some_and(|it| !it.producer.is_look_due(1));
         let needs_flush = !(is_woken || state.is_idle());
         Ok(self.send_locked(state, value, needs_flush))
     }
 
-    fn send_locked(&mut self, mut state: Locked<'_, T>, value: T, needs_flush: bool) -> Result<(), SendError<T>> {
+    fn send_locked(
+        &mut self,
+        mut state: Locked<'_, T>,
+        value: T,
+        needs_flush: bool,
+    ) -> Result<(), SendError<T>> {
         let queue = self.queue;
         self.count = 0;
         state.reserved -= 1;
