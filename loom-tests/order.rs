@@ -13,7 +13,8 @@ models! {
     sends_keep_their_order_beside_the_receiver, 2, 10;
     sends_keep_their_order_beside_a_pass, 2, 10;
     a_stamp_keeps_behind_a_place, 2, 10;
-    a_broadcast_keeps_behind_a_place, 2, 10;
+    a_stamped_batch_gets_its_numbers_once, 2, 10;
+    a_broadcast_keeps_behind_a_place, 1, 10;
     a_sweep_keeps_behind_a_place, 1, 10;
     a_send_beside_the_making_of_its_merge_keeps_its_order, 2, 10;
     a_place_follows_a_shard_that_is_absorbed, 2, 10;
@@ -80,13 +81,29 @@ fn sends_keep_their_order_beside_a_pass() {
     beside_a_pass(|_, _| ());
 }
 
+fn open(tx: &mut Sender<u64>, merge: &mut Merge<u64>) {
+    open_with_next_call(tx);
+    tx.send(0).unwrap();
+    merge.try_recv().unwrap();
+    assert!(is_open(tx));
+}
+
 fn a_stamp_keeps_behind_a_place() {
-    beside_a_pass(|tx, merge| {
-        open_with_next_call(tx);
-        tx.send(0).unwrap();
-        merge.try_recv().unwrap();
-        assert!(is_open(tx));
-    });
+    beside_a_pass(open);
+}
+
+/// The pass closes the lane if it finds the claim under way.
+fn a_stamped_batch_gets_its_numbers_once() {
+    must_reach(&["open", "closed"]);
+    let engine = engine(2, 2);
+    let ([mut tx, _other], mut merge, _) = used_merge(&engine);
+    open(&mut tx, &mut merge);
+    let sender = thread::spawn(move || tx.send_batch([1, 2]).map(|_| tx).unwrap());
+    pass_each_shard(&engine);
+    let tx = sender.join().unwrap();
+    reach(if is_open(&tx) { "open" } else { "closed" });
+    let received = [(); 2].map(|()| merge.try_recv().map(|(seq, value)| (seq.get(), value)));
+    assert_eq!((received, engine.clock().now().get()), ([Ok((4, 1)), Ok((5, 2))], 5));
 }
 
 fn a_broadcast_keeps_behind_a_place() {

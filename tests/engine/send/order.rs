@@ -204,6 +204,33 @@ fn a_stream_of_plain_sends_or_of_short_batches_opens_its_lane() {
     assert!(is_open(&single) && is_open(&batches));
 }
 
+/// The cells of batches of any length begin and end anywhere among the old ones. An unordered lane claims in between.
+#[test]
+fn each_message_of_a_stamped_batch_gets_its_own_number() {
+    for (seed, engine) in (0..).zip([Engine::new(), with_timestamps()]) {
+        let (mut senders, mut merge, address) = two_inputs(&engine);
+        let (mut outbox, mut random) = (engine.outbox(), fastrand::Rng::with_seed(seed));
+        let target = outbox.add(&address).unwrap();
+        let (mut sent, mut received, mut stamps) = (0, 0, 0);
+        for _ in 0..repeats(4000) {
+            let len_max = random.choice([1, 3, 9, 70, 600]).unwrap();
+            let (tx, len) = (&mut senders[random.usize(..2)], random.u64(1..=len_max));
+            if tx.len() as u64 + len > 1024 || random.u8(..8) == 0 {
+                outbox.send(target, sent).unwrap();
+                while let Ok((seq, value)) = merge.try_recv() {
+                    assert_eq!((seq.get(), value), (received + 1, received));
+                    received += 1;
+                }
+                sent += 1;
+                assert_eq!(received, sent);
+            }
+            stamps += u64::from(is_open(tx));
+            sent += tx.send_batch(sent..sent + len).unwrap() as u64;
+        }
+        assert!(stamps > 100, "{stamps} batches have met an open lane");
+    }
+}
+
 #[test]
 fn an_open_lane_keeps_behind_a_place() {
     let ([mut open, mut closed], mut merge, address) = two_inputs(&Engine::new());

@@ -2,8 +2,8 @@
 //!
 //! No thread clears a cell: it is old if it is not above the lane's last number.
 //!
-//! **A batch is one stamp.** Its last cell gets its last number, and its first cell says where it ends. Such an entry is
-//! old if that end is not ahead. The cells in between stay as they are.
+//! **A batch is one stamp.** Its last cell gets its last number, and its first cell says where it ends. Such an entry
+//! is old if that end is not ahead. The cells in between stay as they are.
 //!
 //! **The cells follow the backlog.** The writer goes on in a larger ring when it finds more than half of the cells in
 //! use. Each ring owns the next one. So the holder of the shard finds the later rings, and frees a ring by leaving it.
@@ -22,8 +22,7 @@ use spin::RwLock;
 use crate::engine::clock::{ClockCell, Seq, SeqCell, SeqState};
 use crate::engine::lane::Run;
 use crate::sync::{
-    Arc, CELLS_KEPT, Count, FIRST_CELLS, Loan, OnceBox, STAMPED_BATCH_MAX, prefetch,
-    prefetch_to_write,
+    Arc, CELLS_KEPT, Count, FIRST_CELLS, Loan, OnceBox, prefetch, prefetch_to_write,
 };
 
 /// In the first cell of a batch, plus the position behind that batch. It is above all numbers of an engine.
@@ -33,8 +32,6 @@ const CELLS_PER_LINE: u64 = 8;
 /// The holder has the processor fetch at most so many cells before it reads the first.
 const CELLS_AHEAD: u64 = 32 * CELLS_PER_LINE;
 
-const _: () = assert!(STAMPED_BATCH_MAX <= CELLS_KEPT, "a new ring has the cells for any stamp");
-
 /// A ring of cells, for the positions from `start` on, and before the start of the next.
 pub(crate) struct Cells {
     start: u64,
@@ -42,6 +39,7 @@ pub(crate) struct Cells {
     /// The time of each claim. Empty without timestamps.
     times: Box<[Count]>,
     next: OnceBox<Arc<Self>>,
+    is_long: bool,
     /// The writer uses the ring without a reference that counts.
     pub(super) loan: Loan,
 }
@@ -89,12 +87,13 @@ pub(crate) struct Stamps<'a> {
 }
 
 impl Cells {
-    fn new(start: u64, len: u64, has_times: bool) -> Arc<Self> {
+    fn new(start: u64, len: u64, has_times: bool, is_long: bool) -> Arc<Self> {
         Arc::new(Self {
             start,
             numbers: (0..len).map(|_| SeqCell::default()).collect(),
             times: (0..if has_times { len } else { 0 }).map(|_| Count::default()).collect(),
             next: OnceBox::default(),
+            is_long,
             loan: Loan::default(),
         })
     }
@@ -107,7 +106,7 @@ impl Cells {
     /// A prefaulted lane keeps its only ring.
     #[inline(always)]
     pub(crate) fn is_long(&self) -> bool {
-        self.len() > CELLS_KEPT && self.start > 0
+        self.is_long
     }
 
     /// Returns the ring that has the cell of a position: this one, or a later one.
@@ -225,7 +224,7 @@ impl OldestCells {
         has_times: bool,
     ) -> Option<CellWriter> {
         let len = if is_whole { capacity } else { capacity.min(FIRST_CELLS) };
-        let ring = Cells::new(0, len, has_times);
+        let ring = Cells::new(0, len, has_times, false);
         let writer = CellWriter::at(&ring, capacity);
         self.try_replace_if(|_| true, Some(ring)).then_some(writer)
     }
@@ -276,8 +275,12 @@ impl CellWriter {
     pub(crate) fn make_free(&mut self, stamp: &Range<u64>, assigned: u64) -> bool {
         let Some(mut ring) = self.ring.upgrade() else { return false };
         if ring.len() < self.capacity && stamp.end - 1 - assigned.max(ring.start) > ring.len() / 2 {
-            let len = (2 * ring.len()).max(CELLS_KEPT).min(self.capacity);
-            let next = || Box::new(Cells::new(stamp.start, len, !ring.times.is_empty()));
+            // A writer of batches keeps the cells for a few of them.
+            let batch = stamp.end - stamp.start;
+            let kept = CELLS_KEPT.max(if batch > 1 { 4 * batch.next_power_of_two() } else { 0 });
+            let len = (2 * ring.len()).max(kept).min(self.capacity);
+            let is_long = len > kept || ring.is_long;
+            let next = || Box::new(Cells::new(stamp.start, len, !ring.times.is_empty(), is_long));
             ring = ring.next.get_or_init(next).clone();
             *self = Self::at(&ring, self.capacity);
         }
