@@ -164,7 +164,7 @@ fn a_suspended_waker_leaves_no_merge_parked() {
     wake_beside_suspended(tx, move || merge.recv().unwrap().1);
 }
 
-/// A value waits in the queue, and its future is not polled again. A clone holds the queue while a slot becomes free.
+/// A task waits in the queue, and only a flush gives it its slot. A clone holds the queue while a slot becomes free.
 fn a_receiver_leaves_its_flush_to_the_holder_of_the_queue() {
     let (tx, mut rx) = engine(1, 2).channel();
     let (shared, mut cx) = (tx.into_shared(), Context::from_waker(Waker::noop()));
@@ -176,6 +176,7 @@ fn a_receiver_leaves_its_flush_to_the_holder_of_the_queue() {
     let holder = thread::spawn(move || clone.len());
     assert_eq!(rx.try_recv(), Ok((Seq::new(1), 1)));
     holder.join().unwrap();
+    assert!(queued.as_mut().poll(&mut cx).is_ready());
     assert_eq!(rx.try_recv(), Ok((Seq::new(2), 2)));
 }
 
@@ -189,10 +190,15 @@ fn a_queue_wakes_in_place_of_a_forgotten_future() {
 
     let receiver = thread::spawn(move || (rx.try_recv(), rx));
     let shared = tx.into_shared();
-    let mut sends = [2, 3].map(|value| Box::pin(shared.send_async(value)));
-    sends.iter_mut().for_each(|send| _ = send.as_mut().poll(&mut cx));
+    let mut sends = Vec::from([2, 3].map(|value| Box::pin(shared.send_async(value))));
+    let mut poll_sends = || sends.retain_mut(|send| send.as_mut().poll(&mut cx).is_pending());
+    poll_sends();
     let (first, mut rx) = receiver.join().unwrap();
-    let received = [first, rx.try_recv(), rx.try_recv()];
+    let mut next = || {
+        poll_sends();
+        rx.try_recv()
+    };
+    let received = [first, next(), next()];
     assert_eq!(received.map(|message| message.unwrap().1), [1, 2, 3]);
 }
 

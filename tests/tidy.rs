@@ -34,7 +34,6 @@ const UNSAFE: &[&str] = &[
     "src/engine/lane/state/stamps.rs",
     "src/engine/send/frame/region.rs",
     "src/engine/send/outbox/any_box.rs",
-    "src/engine/send/sender/mod.rs",
     "src/engine/slot/retired.rs",
     "src/engine/slot/shared_publisher.rs",
     "src/engine/slot/version.rs",

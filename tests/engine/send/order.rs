@@ -161,6 +161,21 @@ fn a_send_has_its_number_when_it_returns() {
     }
 }
 
+/// The receiver writes the value of such a call, and reads no further.
+#[test]
+fn a_call_that_has_waited_in_a_shared_lane_has_its_number() {
+    let engine = Engine::builder().capacity(1).build().unwrap();
+    let ([tx, _], mut merge, _) = two_inputs(&engine);
+    let shared = tx.into_shared();
+    shared.send(0).unwrap();
+    thread::scope(|threads| {
+        threads.spawn(|| shared.send(1).unwrap());
+        until(|| engine.stats().receivers.iter().any(|it| it.stalls > 0));
+        merge.recv().unwrap();
+    });
+    assert_eq!(engine.clock().now(), Seq::new(2));
+}
+
 /// The holder is the sending thread itself, so a call that waits for it never returns.
 #[test]
 fn no_plain_send_waits_for_the_holder_of_the_shard() {

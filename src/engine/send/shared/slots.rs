@@ -7,6 +7,7 @@ use super::queue::{Locked, Place, SharedQueue};
 use super::request::{Effects, Request};
 use crate::engine::driver::{TaskWait, Unfinished};
 use crate::engine::error::{Reason, SendError, TrySendError};
+use crate::engine::lane::Producer;
 use crate::sync::{Arc, Backoff, ThreadBudget};
 
 /// Some slots. Dropping this gives them back, or ends the wait for them.
@@ -166,8 +167,10 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
         }
 
         // The receiver of a `Sender` goes on waking the queue, unless a look withdraws the announcement of its wait.
-        let is_woken = self.queue.lane.has_bell()
-            && state.writer().is_some_and(|it| !it.producer.is_look_due(1));
+        // That happens at once before the first message.
+        let keeps_announcement = |it: &Producer<T>| it.tail() > 0 && !it.is_look_due(1);
+        let is_woken =
+            self.queue.lane.has_bell() && state.producer().is_some_and(keeps_announcement);
         let needs_flush = !(is_woken || state.is_idle());
         Ok(self.send_locked(state, value, needs_flush))
     }

@@ -67,6 +67,25 @@ fn a_lane_that_permits_had_filled_wakes_its_queue() {
     assert_eq!((now_or_never(&mut sending), received(&mut rx)), (Some(Ok(())), vec![2]));
 }
 
+/// The large lane gets so many messages after the queue has parked that its announcement counts as old.
+#[test]
+fn a_lane_that_waiting_tasks_have_filled_wakes_its_queue() {
+    for (capacity, earlier) in [(1, 0), (1024, 1)] {
+        let (tx, mut rx) = channel(&Engine::new(), capacity);
+        tx.send_batch(0..earlier).unwrap();
+        received(&mut rx);
+        let permits = tx.reserve_many(capacity).unwrap();
+        let mut sends = Vec::from_iter((0..=capacity).map(|_| tx.send_async(7)));
+        sends.iter_mut().for_each(|sending| poll_until_asleep(sending, &counter().0));
+        let mut last = sends.pop().unwrap();
+        drop(permits);
+
+        sends.into_iter().for_each(|sending| block_on(sending).unwrap());
+        rx.try_recv().unwrap();
+        assert_eq!(now_or_never(&mut last), Some(Ok(())));
+    }
+}
+
 #[test]
 fn a_call_for_many_slots_keeps_its_place_until_it_is_cancelled() {
     let ((tx, mut rx), (waker, _)) = (channel(&Engine::new(), 4), counter());
