@@ -88,7 +88,7 @@ fn a_suspended_merge_stops_no_plain_send() {
 
             let mut receive = || received.extend(values(&mut merge).take(1));
             let was_suspended = suspend(place, &mut receive, || {
-                goes_on("a send", place, || senders.send_in_each_form())
+                goes_on("a send", place, || senders.send_in_each_form());
             });
             received.extend(values(&mut merge));
             assert_eq!(received, Vec::from_iter(0..senders.next), "{place:?}");

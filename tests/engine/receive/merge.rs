@@ -455,7 +455,8 @@ fn a_panic_costs_one_message() {
 /// The thread that closes the engine wakes the merge for its first input, and tells the silent ones later.
 #[test]
 fn a_merge_has_each_last_message_as_soon_as_the_engine_has_ended() {
-    struct Reads(Mutex<(Merge<bool>, Vec<Result<bool, TryRecvError>>)>);
+    type Answer = Result<bool, TryRecvError>;
+    struct Reads(Mutex<(Merge<bool>, Vec<Answer>)>);
     impl Wake for Reads {
         fn wake(self: Arc<Self>) {
             let Some(mut state) = self.0.try_lock() else { return };

@@ -188,7 +188,7 @@ fn no_plain_send_waits_for_the_holder_of_the_shard() {
                 let first = next;
                 next = send_at_random(&mut handles, next, 40 * round, &mut random);
                 hold_shard_and_stop(&address, || {
-                    next = send_at_random(&mut handles, next, 50, &mut random)
+                    next = send_at_random(&mut handles, next, 50, &mut random);
                 });
                 next = send_at_random(&mut handles, next, 20, &mut random);
                 assert_yields(&mut merge, first..next);

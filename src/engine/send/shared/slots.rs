@@ -159,7 +159,7 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
     /// Sends a value into the only slot, if the call has that, and no call waits for a sequence number: a poll must not
     /// wait for that.
     pub(super) fn try_send(&mut self, value: T) -> Result<Result<(), SendError<T>>, T> {
-        let mut state = self.queue.lock_at_full_lane();
+        let state = self.queue.lock_at_full_lane();
         if self.place.as_ref().is_some_and(|it| it.number > state.served())
             || state.awaits_any_seq()
         {
