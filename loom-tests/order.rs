@@ -11,15 +11,15 @@ use crate::promises::engine;
 
 models! {
     sends_keep_their_order_beside_the_receiver, 2, 10;
-    sends_keep_their_order_beside_a_pass, 2, 10;
-    a_stamp_keeps_behind_a_place, 2, 10;
+    sends_keep_their_order_beside_a_pass, 2, 5_000;
+    a_stamp_keeps_behind_a_place, 2, 14_000;
     a_stamped_batch_gets_its_numbers_once, 2, 10;
     a_broadcast_keeps_behind_a_place, 1, 10;
-    a_sweep_keeps_behind_a_place, 1, 10;
-    a_send_beside_the_making_of_its_merge_keeps_its_order, 2, 10;
-    a_place_follows_a_shard_that_is_absorbed, 2, 10;
-    a_stamped_send_behind_a_place_gets_its_number, 2, 10;
-    a_new_lane_keeps_behind_its_original, 2, 10;
+    a_sweep_keeps_behind_a_place, 1, 70;
+    a_send_beside_the_making_of_its_merge_keeps_its_order, 2, 700;
+    a_place_follows_a_shard_that_is_absorbed, 2, 800;
+    a_stamped_send_behind_a_place_gets_its_number, 2, 4_000;
+    a_new_lane_keeps_behind_its_original, 2, 900;
 }
 
 /// Returns a merge whose lanes have had a message each. A pass serves the first of them first.

@@ -246,7 +246,7 @@ extern "C" fn mainspring_topic_publisher(
     topic: Option<&mainspring_topic>,
     out: Option<&mut MaybeUninit<*mut mainspring_sender>>,
 ) -> mainspring_status {
-    create(out, || Ok((&required(topic)?.0).into()))
+    create(out, || Ok(required(topic)?.0.publisher().into()))
 }
 
 /// Makes a receiver of all that is sent to the topic from now on. The caller owns it. Never blocks. Any threads.

@@ -337,7 +337,9 @@ fn a_receiver_that_is_dropped_frees_the_cells_of_its_backlog() {
 fn the_reservations_of_senders_that_take_turns_leave_no_memory() {
     let engine = Engine::builder().capacity(1 << 14).build().unwrap();
     let ((first, one), (second, other)) = (engine.channel::<u8>(), engine.channel());
-    let (mut senders, mut merge) = ([first, second], Merge::new([one, other]).unwrap());
+    // In order, the lanes would open, and then need no reservation.
+    let inputs = [one, other].map(Receiver::unordered);
+    let (mut senders, mut merge) = ([first, second], Merge::new(inputs).unwrap());
     let mut round = |len: usize| {
         for nth in 0..len {
             senders[nth % 2].send(0).unwrap();
@@ -492,7 +494,7 @@ fn a_spinning_merge_leaves_outgrown_cells_to_their_sender() {
     let engine = Engine::new();
     let (_tx, hot) = engine.options::<u8>().spin().channel().unwrap();
     let (mut tx, plain) = engine.channel();
-    let mut merge = Merge::new([hot, plain]).unwrap();
+    let mut merge = Merge::new([hot, plain.unordered()]).unwrap();
     parts::open_with_next_call(&mut tx);
     assert_eq!(tx.send_stamped(0).unwrap(), merge.recv().unwrap().0);
 

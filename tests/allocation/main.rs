@@ -294,8 +294,11 @@ fn queued_calls_of_a_shared_sender_allocate_nothing() {
             (0..2).any(|_| Pin::new(&mut *call).poll(cx) == Poll::Ready(Ok(())))
         };
         assert!(!calls.iter_mut().any(&mut is_ready));
-        assert_eq!([(); 3].map(|()| rx.try_recv().unwrap().1), [0, 1, 2]);
-        assert!(calls.iter_mut().all(is_ready));
+        for (before, call) in (0..).zip(&mut calls) {
+            assert_eq!(rx.try_recv().unwrap().1, before);
+            assert!(is_ready(call));
+        }
+        assert_eq!(rx.try_recv().unwrap().1, 2);
     });
 }
 

@@ -334,11 +334,14 @@ static void a_stage_drains_when_it_has_declared_its_messages(void) {
 }
 
 static void a_key_stays_with_one_worker(void) {
-    /* A publisher that waits for a subscriber keeps its wake-up when it is cloned. */
+    /* A publisher that waits for a subscriber is woken when it is cloned, and then waits again. */
     mainspring_sender *clone;
     OK(mainspring_waiter_clear(waiter));
     IS(TIMEOUT, mainspring_sender_send_keyed(publisher, "a", 1, "unsent", 6, 0, waiter));
     OK(mainspring_sender_clone(publisher, &clone));
+    ASSERT(is_woken(waiter, LONG));
+    OK(mainspring_waiter_clear(waiter));
+    IS(TIMEOUT, mainspring_sender_send_keyed(publisher, "a", 1, "unsent", 6, 0, waiter));
     mainspring_receiver *workers[] = {subscribe(LIST("pool=p", "id=0")), subscribe(LIST("pool=p", "id=1"))};
     ASSERT(is_woken(waiter, LONG));
     AWAIT(mainspring_topic_subscribers(out, 2, &pending));

@@ -8,7 +8,7 @@
     message = "`{Self}` is not `Clone`, since it owns a lane",
     label = "choose `into_shared` or `new_lane`",
     note = "call `into_shared()` once, and clone the result: the clones have one order and one capacity",
-    note = "or call `new_lane()` for a handle that is kept: it has a queue of its own"
+    note = "or call `new_lane()` for a handle that is kept, and not for each request: it has a queue of its own"
 )]
 #[expect(unnameable_types, reason = "no program may implement it")]
 pub trait OwnsNoLane {}

@@ -217,6 +217,14 @@ impl<T: 'static> Waitable<T> {
         unsafe { self.value.as_mut() }
     }
 
+    /// As [`get`](Self::get), for a call that sends nothing. An event loop that waited repeats its own call.
+    pub(super) fn get_and_wake(&mut self) -> &mut T {
+        if let Some(kept) = self.kept.take() {
+            kept.waiter.ring();
+        }
+        self.get()
+    }
+
     /// `start` has to be cancel safe.
     pub(super) fn wait<R: 'static>(
         &mut self,

@@ -11,6 +11,9 @@ use crate::engine::receive::Address;
 /// [`SharedSender::downgrade`] creates it. An actor can keep one to send to itself, and still end with its last other
 /// handle. Its messages have one order with those of the other handles.
 ///
+/// The handles share one capacity, so an actor that waits at its own full lane waits for ever. It sends to itself with
+/// [`try_send`](SharedSender::try_send).
+///
 /// ```
 /// let (tx, mut rx) = mainspring::Engine::new().channel();
 /// let jobs = tx.into_shared();

@@ -176,8 +176,11 @@ fn a_batch_returns_what_a_closed_lane_has_not_taken() {
     let (tx, rx) = channel(&Engine::new(), 8);
     tx.send(0).unwrap();
     drop(rx);
-    let error = tx.send_batch(1..4).unwrap_err();
-    assert_eq!((error.sent, error.returned), (0, vec![1, 2, 3]));
+    for len in [3, 7] {
+        let error = tx.send_batch(0..len).unwrap_err();
+        assert_eq!(error.sent, 0);
+        assert!(error.returned.into_iter().chain(error.rest).eq(0..len));
+    }
 }
 
 #[test]
