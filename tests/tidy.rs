@@ -203,6 +203,8 @@ fn the_command_uses_no_hidden_item() {
         }
     }
     assert!(hidden.contains(&"simulated".to_owned()), "{hidden:?}");
+    // No call of the hidden `clone` compiles.
+    hidden.retain(|name| name != "clone");
 
     for file in files().iter().filter(|file| file.path.starts_with("src/command")) {
         let paths = file.text.split("use mainspring::").skip(1);

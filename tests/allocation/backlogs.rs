@@ -488,6 +488,23 @@ fn a_short_lived_sender_takes_no_memory_for_the_senders_that_have_yet_to_send() 
     assert!(many <= 2 * few, "{few} bytes among few, and {many} among many");
 }
 
+#[test]
+fn a_spinning_send_allocates_nothing_for_the_place_of_another_sender() {
+    let engine = Engine::new();
+    let (mut hot, first) = engine.options::<u8>().spin().channel().unwrap();
+    let ((mut plain, second), address) = (engine.channel(), first.address());
+    let mut merge = first.merge(second).unwrap();
+    for round in 0..30 {
+        match round {
+            ..3 => plain.send(1).unwrap(),
+            _ => _ = parts::hold_shard_and_stop(&address, || plain.send(1).unwrap()),
+        }
+        let (allocations, _) = asked_by(|| hot.send(2).unwrap());
+        assert_eq!([(); 2].map(|()| merge.recv().unwrap().1), [1, 2]);
+        assert!(round < 3 || allocations == 0, "round {round}");
+    }
+}
+
 /// To free a large ring can take a system call.
 #[test]
 fn a_spinning_merge_leaves_outgrown_cells_to_their_sender() {

@@ -57,8 +57,7 @@ impl Dispatcher {
         // The places first, since a mark that was submitted before one of their messages has the lower number.
         let has_places = self.board.marks.begin_places();
         if has_places {
-            self.board.topology.lock().list_places(&self.board.topology.places);
-            self.apply_listed_changes();
+            self.take_places();
         }
 
         // A mark can have further changes applied. Then the marks that came before those have to be taken, too.
@@ -69,6 +68,23 @@ impl Dispatcher {
                 return has_places;
             }
         }
+    }
+
+    /// Opens a change for the places, behind all changes that were submitted before them.
+    fn take_places(&mut self) {
+        let places = &self.board.topology.places;
+        let mut list = self.board.topology.lock();
+        if !self.is_current() {
+            list.list_places(places);
+            drop(list);
+            return self.apply_listed_changes();
+        }
+
+        // Without the list, which would allocate in the pass of a handle that spins.
+        let places = places.take();
+        drop(list);
+        self.apply_posts();
+        self.open_changes.push(OpenChange::Places(places));
     }
 
     #[cold]

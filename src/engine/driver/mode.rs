@@ -112,7 +112,8 @@ pub enum Drive {
     /// Made by [`Drive::manual`].
     ///
     /// This is for tests, simulations, and programs with a loop of their own. Calls that would run a pass with another
-    /// drive call the hook instead, which means: a pass is due.
+    /// drive call the hook instead, which means: a pass is due. The exception is the owner of a slot of a shared lane,
+    /// a permit or a `send_async` that has waited. It runs the pass that a `send_stamped` of that lane is waiting for.
     ///
     /// Calls that wait (`recv`, `send` to a full lane, `send_stamped`, `wait_for`) park until another thread runs a
     /// pass. A program with one thread uses the `try_` forms. Keep an engine handle: without one, no pass can run. The

@@ -1,16 +1,18 @@
 //! O6: a send into a merge that has returned comes before each later one, and no plain send waits for its number.
 
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::task::Waker;
 use std::thread;
 use std::time::Duration;
 
-use mainspring::parts::{hold_shard, hold_shard_and_stop, is_open, shard_passes};
+use mainspring::parts::{hold_shard, hold_shard_and_stop, is_open, shard_passes, unite_and};
 use mainspring::{
     Address, Broadcaster, Engine, Merge, Receiver, Sender, Seq, SharedBroadcaster, SharedSender,
 };
+use parking_lot::Mutex;
 
 use crate::support::channels::read_all;
-use crate::support::executors::{block_on, now_or_never};
+use crate::support::executors::{Hooked, block_on, now_or_never, poll_once, poll_until_asleep};
 use crate::support::{by_hand, engines, repeats, to_the_end, until};
 
 /// A handle of each kind.
@@ -283,6 +285,31 @@ fn a_call_that_needs_a_number_does_not_wait_for_the_receiver_of_a_place() {
         let engine = Engine::new();
         let _ends = with_waiting_place(&engine);
         assert_eq!(engine.clock().wait_for(Seq::new(1)), Ok(Seq::new(1)));
+    });
+}
+
+/// The waker runs before the stamped call has announced its wait.
+#[test]
+fn a_permit_in_a_waker_does_not_wait_for_the_receiver_of_a_place() {
+    to_the_end(|| {
+        let engine = Engine::new();
+        let ([mut merged, _], _merge, address) = two_inputs(&engine);
+        let (tx, mut rx) = engine.channel();
+        unite_and([&address, &rx.address()], || ());
+        let tx = tx.into_shared();
+        [tx.send(0), merged.send(0)].into_iter().for_each(Result::unwrap);
+        rx.recv().unwrap();
+        engine.run_until_idle();
+
+        let permit = Mutex::new(tx.clone().try_reserve_owned().ok());
+        let sends = move || _ = permit.lock().take().map(|it| it.send(2).unwrap());
+        let (waker, mut receiving) = (Waker::from(Hooked::new(sends)), Box::pin(rx.recv_async()));
+        poll_until_asleep(&mut receiving, Waker::noop());
+        assert!(poll_once(&mut receiving, &waker).is_pending());
+        hold_shard_and_stop(&address, || merged.send(1).unwrap());
+        tx.send_stamped(1).unwrap();
+        drop(receiving);
+        assert_eq!([(); 2].map(|()| rx.recv().unwrap().1), [1, 2]);
     });
 }
 

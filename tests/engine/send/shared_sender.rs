@@ -13,7 +13,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::support::executors::{now_or_never, poll_until_asleep};
-use crate::support::{TILL_ASLEEP, by_hand_with, forget};
+use crate::support::{TILL_ASLEEP, forget};
 use mainspring::{Engine, SendTimeoutError, SharedSender, TrySendError};
 
 fn engine(capacity: usize) -> Engine {
@@ -53,26 +53,6 @@ fn a_stamped_send_that_is_given_up_tells_whether_it_has_sent() {
         assert_eq!(early.unwrap_or_else(|| rx.try_recv()).unwrap().1, 1);
         assert_eq!(rx.try_recv().ok().map(|it| it.1), is_sent.then_some(2));
     }
-}
-
-/// S2: the poll must not wait for the pass that the stamped call needs.
-#[test]
-fn a_task_with_a_slot_is_pending_while_a_stamped_call_waits_for_its_number() {
-    let engine = by_hand_with(2, 2);
-    let (tx, mut rx) = engine.channel();
-    let shared = tx.into_shared();
-    let permits = shared.reserve_many(2).unwrap();
-    let (mut sending, mut stamping) = (shared.send_async(2), shared.send_stamped_async(1));
-    poll_until_asleep(&mut sending, Waker::noop());
-    poll_until_asleep(&mut stamping, Waker::noop());
-    drop(permits);
-    poll_until_asleep(&mut sending, Waker::noop());
-
-    engine.run_until_idle();
-    assert_eq!(now_or_never(&mut stamping), Some(Ok(1.into())));
-    assert_eq!(now_or_never(&mut sending), Some(Ok(())));
-    engine.run_until_idle();
-    assert_eq!([rx.try_recv(), rx.try_recv()].map(|it| it.unwrap().1), [1, 2]);
 }
 
 #[test]

@@ -36,8 +36,7 @@ use crate::engine::send::group::Group;
 ///
 /// Messages get their sequence numbers in the order in which they enter the lane. So if a call has returned before
 /// another one begins, the first has the lower number. Free slots are granted in the order of the calls, but calls that
-/// overlap can change places: a task writes its value only when it is polled. If a stamped call waits for its number at
-/// that moment, the task gives its slot back, and waits behind the other calls. A [merge](crate::Merge#order) keeps the
+/// overlap can change places: a task writes its value only when it is polled. A [merge](crate::Merge#order) keeps the
 /// order with other handles, too.
 ///
 /// # Blocking

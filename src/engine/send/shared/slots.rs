@@ -148,7 +148,10 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
 
     /// Sends a value into the only slot, ahead of the calls that wait for slots of their own.
     pub(super) fn send(mut self, key: Option<u64>, value: T) -> Result<(), SendError<T>> {
-        let mut state = lock_without_awaited_seq(self.queue);
+        let (mut state, mut backoff) = (self.queue.lock(), Backoff::default());
+        while must_follow_seq(&mut state) {
+            state = serve_awaited_seq(self.queue, state, || backoff.wait());
+        }
         let is_waited_for = !state.is_idle();
         if let Some(writer) = state.writer().filter(|_| key.is_some()) {
             writer.producer.set_key(key);
@@ -156,14 +159,14 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
         self.send_locked(state, value, is_waited_for)
     }
 
-    /// Sends a value into the only slot, if the call has that, and no call waits for a sequence number: a poll must not
-    /// wait for that.
+    /// Sends a value into the only slot, if the call has that. Never waits for the holder of the shard.
     pub(super) fn try_send(&mut self, value: T) -> Result<Result<(), SendError<T>>, T> {
         let state = self.queue.lock_at_full_lane();
-        if self.place.as_ref().is_some_and(|it| it.number > state.served())
-            || state.awaits_any_seq()
-        {
+        if self.place.as_ref().is_some_and(|it| it.number > state.served()) {
             return Err(value);
+        }
+        if state.awaits_any_seq() {
+            return self.try_send_behind_seq(state, value);
         }
 
         // The receiver of a `Sender` goes on waking the queue, unless a look withdraws the announcement of its wait.
@@ -173,6 +176,24 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
             self.queue.lane.has_bell() && state.producer().is_some_and(keeps_announcement);
         let needs_flush = !(is_woken || state.is_idle());
         Ok(self.send_locked(state, value, needs_flush))
+    }
+
+    /// Has the number assigned that a stamped call waits for, and then sends. If the task only waited for that number,
+    /// the flush would move the next stamped value first, each time.
+    #[cold]
+    fn try_send_behind_seq(
+        &mut self,
+        mut state: Locked<'a, T>,
+        value: T,
+    ) -> Result<Result<(), SendError<T>>, T> {
+        // The first round claims the number, and the second one finds it.
+        for _ in 0..2 {
+            state = serve_awaited_seq(self.queue, state, || ());
+            if !must_follow_seq(&mut state) {
+                return Ok(self.send_locked(state, value, true));
+            }
+        }
+        Err(value)
     }
 
     fn send_locked(
@@ -202,27 +223,31 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
     }
 }
 
-/// Locks the queue when a value may follow the lane's last one. If a call waits for the number of that value, this has
-/// it assigned first: a permit must not wait for the user's next pass, or for the thread that flushes.
-fn lock_without_awaited_seq<T: Send + 'static>(queue: &Arc<SharedQueue<T>>) -> Locked<'_, T> {
-    let (mut state, mut backoff) = (queue.lock(), Backoff::default());
-    while state.awaits_any_seq() && !state.detect_close() {
-        state.waiting_permits += 1;
-        let mut effects = Effects::new();
-        let is_decided = state.finish_seq_wait(&mut effects);
-        queue.run_effects(state, effects);
+/// Whether a value has to wait, since a call waits for the number of the lane's last one.
+fn must_follow_seq<T: Send + 'static>(state: &mut Locked<'_, T>) -> bool {
+    state.awaits_any_seq() && !state.detect_close()
+}
 
-        if !is_decided {
-            if queue.lane.has_bell() {
-                queue.shard().reserve_own(&queue.lane);
-            } else {
-                queue.shard().pass_or_request();
-            }
-            backoff.wait();
-        }
-        state = queue.lock();
-        state.waiting_permits -= 1;
+/// Finishes the call that waits for its number. If it has none yet, this has the number assigned, and calls `pause`.
+///
+/// So the owner of a slot does not wait for the user's next pass, or for the thread that flushes. No call leaves the
+/// queue meanwhile: the caller has to flush when it has sent.
+fn serve_awaited_seq<'a, T: Send + 'static>(
+    queue: &'a Arc<SharedQueue<T>>,
+    mut state: Locked<'_, T>,
+    pause: impl FnOnce(),
+) -> Locked<'a, T> {
+    state.waiting_permits += 1;
+    let mut effects = Effects::new();
+    let is_decided = state.finish_seq_wait(&mut effects);
+    queue.run_effects(state, effects);
+    if !is_decided {
+        queue.shard().number_own(&queue.lane);
+        pause();
     }
+
+    let mut state = queue.lock();
+    state.waiting_permits -= 1;
     state
 }
 

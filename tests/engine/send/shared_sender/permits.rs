@@ -5,7 +5,7 @@ use std::thread;
 
 use mainspring::{Engine, Reason, Receiver, SharedSender, TrySendError};
 
-use crate::support::executors::{block_on, counter, now_or_never, poll_until_asleep};
+use crate::support::executors::{block_on, counter, now_or_never, poll_once, poll_until_asleep};
 use crate::support::{Drops, by_hand, engines, repeats, seq, to_the_end};
 
 fn channel(engine: &Engine, capacity: usize) -> (SharedSender<u64>, Receiver<u64>) {
@@ -126,6 +126,44 @@ fn a_permit_does_not_wait_for_the_pass_of_a_stamped_call() {
     engine.run_until_idle();
     assert_eq!((block_on(stamping), block_on(behind)), (Ok(seq(1)), Ok(seq(3))));
     assert_eq!(received(&mut rx), [1, 2, 3]);
+}
+
+#[test]
+fn a_stream_of_stamped_calls_does_not_starve_a_waiting_task() {
+    let engine = by_hand();
+    let (tx, mut rx) = channel(&engine, 16);
+    let mut stamping = Vec::from_iter([1, 3, 4, 5].map(|value| tx.send_stamped_async(value)));
+    let mut plain = tx.send_async(2);
+    poll_until_asleep(&mut stamping[0], &counter().0);
+    poll_until_asleep(&mut plain, &counter().0);
+    stamping[1..].iter_mut().for_each(|call| poll_until_asleep(call, &counter().0));
+
+    // This grants the slot, and the next stamped call then waits for its number.
+    engine.pass();
+    assert_eq!(now_or_never(&mut plain), Some(Ok(())));
+    engine.run_until_idle();
+    assert_eq!(received(&mut rx), [1, 3, 2, 4, 5]);
+    let numbers = Vec::from_iter(stamping.into_iter().map(|call| block_on(call).unwrap()));
+    assert_eq!(numbers, [1, 2, 4, 5].map(seq));
+}
+
+/// S2.
+#[test]
+fn a_task_with_a_slot_does_not_wait_in_its_poll_for_a_held_shard() {
+    let (tx, mut rx) = channel(&Engine::new(), 2);
+    tx.send_batch([0, 1]).unwrap();
+    let (mut plain, mut stamping) = (tx.send_async(3), tx.send_stamped_async(2));
+    poll_until_asleep(&mut plain, &counter().0);
+    let ((waker, wake_ups), address) = (counter(), rx.address());
+    assert_eq!(received(&mut rx), [0, 1]);
+
+    mainspring::parts::hold_shard(&address, || {
+        assert!(poll_once(&mut stamping, &counter().0).is_pending());
+        assert!(poll_once(&mut plain, &waker).is_pending());
+        assert!(wake_ups.count() > 0);
+    });
+    assert_eq!((block_on(plain), block_on(stamping)), (Ok(()), Ok(seq(3))));
+    assert_eq!(received(&mut rx), [2, 3]);
 }
 
 #[test]
