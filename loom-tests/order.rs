@@ -12,6 +12,7 @@ use crate::promises::engine;
 models! {
     sends_keep_their_order_beside_the_receiver, 2, 10;
     sends_keep_their_order_beside_a_pass, 2, 5_000;
+    a_pass_for_a_mark_finds_later_places, 2, 10;
     a_stamp_keeps_behind_a_place, 2, 14_000;
     a_stamped_batch_gets_its_numbers_once, 2, 10;
     a_broadcast_keeps_behind_a_place, 1, 10;
@@ -79,6 +80,22 @@ fn beside_a_pass(prepare: fn(&mut Sender<u64>, &mut Merge<u64>)) {
 
 fn sends_keep_their_order_beside_a_pass() {
     beside_a_pass(|_, _| ());
+}
+
+/// The pass has read the shard's flags for the mark, before the first place was left.
+fn a_pass_for_a_mark_finds_later_places() {
+    must_reach(&["placed"]);
+    let engine = engine(2, 2);
+    let (senders, mut merge, address) = used_merge(&engine);
+    let (marker, source, mut gate) = (engine.marker(), [senders[0].source()], None);
+    hold_shard_and_stop(&address, || gate = marker.gate(&source).ok());
+    let sender = send_both(&engine, senders);
+    pass_each_shard(&engine);
+    let (has_placed, _senders) = sender.join().unwrap();
+    assert_yields(&mut merge, &[1, 2]);
+    if has_placed {
+        reach("placed");
+    }
 }
 
 fn open(tx: &mut Sender<u64>, merge: &mut Merge<u64>) {
