@@ -10,12 +10,12 @@ use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
 
 models! {
-    sends_keep_their_order_beside_the_receiver, 2, 10;
+    sends_keep_their_order_beside_the_receiver, 2, 8_000;
     sends_keep_their_order_beside_a_pass, 2, 5_000;
-    a_pass_for_a_mark_finds_later_places, 2, 10;
+    a_pass_for_a_mark_finds_later_places, 2, 7_000;
     a_stamp_keeps_behind_a_place, 2, 14_000;
-    a_stamped_batch_gets_its_numbers_once, 2, 10;
-    a_broadcast_keeps_behind_a_place, 1, 10;
+    a_stamped_batch_gets_its_numbers_once, 2, 14_000;
+    a_broadcast_keeps_behind_a_place, 1, 700;
     a_sweep_keeps_behind_a_place, 1, 70;
     a_send_beside_the_making_of_its_merge_keeps_its_order, 2, 700;
     a_place_follows_a_shard_that_is_absorbed, 2, 800;

@@ -243,7 +243,9 @@ impl OpenLanes {
                 if lane.state.is_open() {
                     return true;
                 }
-                if lane.state.has_stamps() {
+                // Not `has_stamps`, which acquires nothing. A writer that has taken its stamp back may have set the
+                // limit, and this look is the last one that lifts it.
+                if lane.state.assigned_or_stamped() > lane.state.assigned_relaxed() {
                     lane.state.set_opening(Opening::Open);
                     lane.silent_looks = 0;
                     return true;
