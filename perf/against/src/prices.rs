@@ -29,7 +29,8 @@ pub(crate) const ACCEPTED: &[Price] = &[
 
 const ORDER: &str = "A merge keeps the order of plain sends. Each may cost as much as in the row with `stamped-` in \
     front of this name.";
-const JOURNAL_ORDER: &str = "A journal keeps the order of plain sends, so each takes its number as in `merge`.";
+const JOURNAL_ORDER: &str =
+    "A journal keeps the order of plain sends, so each takes its number as in `merge`.";
 const SMALL_BATCH: &str = "A batch into a merge has its sequence numbers when it returns. A message may cost as much \
     as in the row `merge`.";
 const NO_SPARE_LANES: &str =
