@@ -2,9 +2,10 @@
 
 use loom::thread;
 use mainspring::parts::{
-    has_places, hold_shard_and_stop, is_open, open_with_next_call, pass_each_shard, sweep,
+    has_places, hold_shard_and_stop, idle_at_once, is_open, open_with_next_call, pass_each_shard,
+    sweep,
 };
-use mainspring::{Address, Engine, Merge, Sender};
+use mainspring::{Address, Engine, Merge, Receiver, Sender};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
@@ -18,6 +19,7 @@ models! {
     a_broadcast_keeps_behind_a_place, 1, 700;
     a_sweep_keeps_behind_a_place, 1, 70;
     a_send_beside_the_making_of_its_merge_keeps_its_order, 2, 700;
+    an_idle_lane_beside_the_making_of_its_merge_keeps_its_order, 2, 600;
     a_place_follows_a_shard_that_is_absorbed, 2, 800;
     a_stamped_send_behind_a_place_gets_its_number, 2, 4_000;
     a_new_lane_keeps_behind_its_original, 2, 900;
@@ -148,7 +150,20 @@ fn a_sweep_keeps_behind_a_place() {
 /// The first send can miss the flag of its lane. The second one begins when both other calls have returned.
 fn a_send_beside_the_making_of_its_merge_keeps_its_order() {
     let engine = engine(2, 2);
-    let (mut early, early_rx) = engine.channel();
+    beside_the_making(&engine, engine.channel());
+}
+
+/// No pass finds the message until its sender has set the lane's bit.
+fn an_idle_lane_beside_the_making_of_its_merge_keeps_its_order() {
+    let engine = idle_at_once(Engine::builder().capacity(2)).build().unwrap();
+    let (mut tx, mut rx) = engine.channel();
+    tx.send(0).unwrap();
+    rx.recv().unwrap();
+    (0..4).for_each(|_| _ = pass_each_shard(&engine));
+    beside_the_making(&engine, (tx, rx));
+}
+
+fn beside_the_making(engine: &Engine, (mut early, early_rx): (Sender<u64>, Receiver<u64>)) {
     let (mut late, late_rx) = engine.channel();
     let sender = thread::spawn(move || early.send(1).map(|()| early).unwrap());
     let mut merge = late_rx.merge(early_rx).unwrap();
