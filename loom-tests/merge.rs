@@ -29,7 +29,8 @@ fn look(all: &mut Merge<u64>, told: &mut Vec<(Seq, Option<u64>)>) {
 }
 
 fn merge(one: Receiver<u64>, other: Receiver<u64>) -> Merge<u64> {
-    one.merge(other).unwrap()
+    // The senders take no numbers, so the merge and the passes do all the work. `order.rs` has the other kind.
+    one.unordered().merge(other.unordered()).unwrap()
 }
 
 /// One sender for each receiver, used in turn, with numbers in between: the merge has the messages in that order.
