@@ -164,19 +164,18 @@ fn a_suspended_waker_leaves_no_merge_parked() {
     wake_beside_suspended(tx, move || merge.recv().unwrap().1);
 }
 
-/// A task waits in the queue, and only a flush gives it its slot. A clone holds the queue while a slot becomes free.
+/// A value waits in the queue, and its future is not polled again. A clone holds the queue while a slot becomes free.
 fn a_receiver_leaves_its_flush_to_the_holder_of_the_queue() {
     let (tx, mut rx) = engine(1, 2).channel();
     let (shared, mut cx) = (tx.into_shared(), Context::from_waker(Waker::noop()));
     shared.send(1).unwrap();
-    let mut queued = std::pin::pin!(shared.send_async(2));
+    let mut queued = std::pin::pin!(shared.send_stamped_async(2));
     assert!(queued.as_mut().poll(&mut cx).is_pending());
 
     let clone = shared.clone();
     let holder = thread::spawn(move || clone.len());
     assert_eq!(rx.try_recv(), Ok((Seq::new(1), 1)));
     holder.join().unwrap();
-    assert!(queued.as_mut().poll(&mut cx).is_ready());
     assert_eq!(rx.try_recv(), Ok((Seq::new(2), 2)));
 }
 
