@@ -8,8 +8,8 @@ use std::task::{Wake, Waker};
 use std::thread;
 use std::time::Duration;
 
-use futures_util::StreamExt;
 use parking_lot::Mutex;
+use smol::stream::StreamExt;
 
 use crate::support::executors::poll_until_asleep;
 use crate::support::{
