@@ -21,7 +21,7 @@ models! {
     a_send_beside_the_making_of_its_merge_keeps_its_order, 2, 700;
     an_idle_lane_beside_the_making_of_its_merge_keeps_its_order, 2, 600;
     a_place_follows_a_shard_that_is_absorbed, 2, 800;
-    a_stamped_send_behind_a_place_gets_its_number, 2, 4_000;
+    a_stamped_send_behind_a_place_gets_its_number, 2, 1_300;
     a_new_lane_keeps_behind_its_original, 2, 900;
 }
 
