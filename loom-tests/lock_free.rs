@@ -101,7 +101,7 @@ fn a_suspended_stamped_send_stops_no_other_sender() {
 fn a_suspended_visitor_stops_no_other_sender() {
     beside(|Ends { tx, .. }| {
         drop(tx.new_lane());
-        // The first of these lanes stays, the second has twice the slots, and the third clone takes that over.
+        // Each of these lanes joins with its message, and ends at once.
         (1..=3).for_each(|value| tx.new_lane().send(value).unwrap());
     });
 }
