@@ -69,7 +69,7 @@ mod engine {
                     },
                     |rx| {
                         let take = |seq, value| drop(black_box((seq, value)));
-                        in_batches(|| rx.try_recv_batch(2 * BATCH as usize, take))
+                        in_batches(|| rx.try_handle_batch(2 * BATCH as usize, take))
                     },
                 )
             });
@@ -108,14 +108,14 @@ mod engine {
         });
         broadcast_of(c, "cloned in 64s", |rx| {
             in_batches(|| {
-                rx.try_recv_batch(2 * BATCH as usize, |_, value| {
+                rx.try_handle_batch(2 * BATCH as usize, |_, value| {
                     black_box(value[0]);
                 })
             })
         });
         broadcast_of(c, "by ref in 64s", |rx| {
             in_batches(|| {
-                rx.try_recv_batch_ref(2 * BATCH as usize, |_, value| {
+                rx.try_handle_batch_ref(2 * BATCH as usize, |_, value| {
                     black_box(value[0]);
                 })
             })

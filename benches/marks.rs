@@ -110,7 +110,7 @@ mod marks {
                 .collect();
             threads.push(thread::spawn(move || {
                 while rx
-                    .recv_batch(256, |_, value| {
+                    .handle_batch(256, |_, value| {
                         black_box(value);
                     })
                     .is_ok()

@@ -142,7 +142,7 @@ mod ordered {
                     tx.send(1).expect("the engine is open");
                     for stage in &mut stages {
                         // A batch is handled when its call returns, a single message only at the next call.
-                        let handled = stage.try_recv_batch(1, |_, value| {
+                        let handled = stage.try_handle_batch(1, |_, value| {
                             black_box(value);
                         });
                         handled.expect("the stage before has handled it");

@@ -133,7 +133,7 @@ fn rings_last_while_a_stream_is_parked() {
     const BURST: u64 = 1_100;
     let (mut tx, mut rx) = engine(2048, 4).channel();
     tx.send_batch(0..BURST).unwrap();
-    assert_eq!(rx.try_recv_batch(usize::MAX, |_, _| ()), Ok(BURST as usize));
+    assert_eq!(rx.try_handle_batch(usize::MAX, |_, _| ()), Ok(BURST as usize));
     let waker = ThreadWaker::new();
     let poll_next =
         |rx: &mut Receiver<u64>| poll(&mut poll_fn(|cx| Pin::new(&mut *rx).poll_next(cx)), &waker);

@@ -183,7 +183,7 @@ mod tests {
         let mut received = Vec::new();
         while let Ok(value) = receiver.recv() {
             received.push(value);
-            assert!(receiver.recv_batch(7, |value| received.push(value)).unwrap_or(0) <= 7);
+            assert!(receiver.handle_batch(7, |value| received.push(value)).unwrap_or(0) <= 7);
         }
         assert!(received.into_iter().eq(0..900));
     }

@@ -17,7 +17,8 @@ use super::status::mainspring_status::*;
 use super::status::{Failure, Outcome, call, free, mainspring_status};
 use super::waiter::Inlet;
 use crate::node::{
-    Builder, Node, Secrets, Slow, StartError, Topic, TopicError, TopicOptions, Unreached,
+    Builder, FlushError, Node, Secrets, Slow, StartError, Topic, TopicError, TopicOptions,
+    Unreached,
 };
 
 /// A member of a cluster. It has a thread of its own. Any threads.
@@ -115,6 +116,12 @@ impl From<StartError> for Failure {
             }
             _ => MAINSPRING_SYSTEM.because(error),
         }
+    }
+}
+
+impl From<FlushError> for Failure {
+    fn from(error: FlushError) -> Self {
+        MAINSPRING_LOST.because(error)
     }
 }
 
@@ -233,11 +240,22 @@ extern "C" fn mainspring_node_leave(
     })
 }
 
-/// Frees a node, or NULL. A node that has not left ends at once, and its topics close. Blocks until its thread has
-/// ended. One thread.
+/// Frees a node, or NULL. Its topics close. Blocks until its thread has ended. One thread.
+///
+/// A node that has not left first waits while other nodes handle its messages: five seconds at most, or one second
+/// without progress. Only `mainspring_node_leave` tells whether a message was lost.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_node_free(node: Option<Box<mainspring_node>>) -> mainspring_status {
     free(node)
+}
+
+/// Frees a node, or NULL, without waiting for its messages. Blocks until its thread has ended. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_node_abort(node: Option<Box<mainspring_node>>) -> mainspring_status {
+    call(|| {
+        node.into_iter().for_each(|node| node.0.abort());
+        Ok(())
+    })
 }
 
 /// Makes a sender to all subscribers. The caller owns it. Never blocks. Any threads.
@@ -338,12 +356,27 @@ extern "C" fn mainspring_topic_running_subscribers(
 
 /// Returns a result that is done when each message so far is handled or undelivered. The caller owns it. Never blocks.
 /// Any threads.
+///
+/// The result is MAINSPRING_LOST if a message was undelivered since the last flush.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_topic_flush(
     topic: Option<&mainspring_topic>,
     out: Option<&mut MaybeUninit<*mut mainspring_pending>>,
 ) -> mainspring_status {
-    create(out, || Ok(mainspring_pending::of_wait(required(topic)?.0.flush())))
+    create(out, || Ok(mainspring_pending::of_result(required(topic)?.0.flush())))
+}
+
+/// Forgets a pool without a worker, so that the jobs which it misses are no longer undelivered. Does nothing if there
+/// is no such pool. The caller keeps the topic and the name. Never blocks. Any threads.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_topic_forget_pool(
+    topic: Option<&mainspring_topic>,
+    name: mainspring_text,
+) -> mainspring_status {
+    call(|| {
+        required(topic)?.0.forget_pool(name.get()?);
+        Ok(())
+    })
 }
 
 /// Frees a topic, or NULL. Its senders and receivers go on. Never blocks. One thread.

@@ -120,13 +120,14 @@ pub(super) struct mainspring_receiver(CachePadded<RefCell<Box<dyn Source>>>);
 trait Source {
     fn recv(&mut self, wait: Wait<'_>) -> Outcome<mainspring_event>;
     fn recv_event(&mut self, wait: Wait<'_>) -> Outcome<mainspring_event>;
-    fn recv_batch(
+    fn handle_batch(
         &mut self,
         max: usize,
         handler: (Handler, *mut c_void),
         wait: Wait<'_>,
     ) -> Outcome<usize>;
-    fn declare_handled(&mut self) -> Outcome;
+    fn collect(&mut self, max: usize, wait: Wait<'_>) -> Outcome<&[mainspring_event]>;
+    fn declare_handled(&mut self);
     fn missed(&self) -> u64;
     fn repeats(&self) -> Option<u32>;
     fn give_back(&self, seq: Seq) -> Outcome<bool>;
@@ -142,6 +143,14 @@ struct Typed<T: Shown> {
     /// What the last event points to.
     message: Option<T>,
     note: Option<CString>,
+    collected: Collected<T>,
+}
+
+/// The last collected batch, and what its events point to.
+struct Collected<T> {
+    messages: Vec<(Seq, T)>,
+    notes: Vec<Option<CString>>,
+    events: Vec<mainspring_event>,
 }
 
 impl<T: Shown> From<Receiver<T>> for mainspring_receiver {
@@ -152,7 +161,8 @@ impl<T: Shown> From<Receiver<T>> for mainspring_receiver {
 
 impl mainspring_receiver {
     pub(super) fn new<T: Shown>(inlet: Inlet<T>, topic: Option<Topic<Bytes>>) -> Self {
-        let typed = Typed { inlet, topic, message: None, note: None };
+        let collected = Collected { messages: Vec::new(), notes: Vec::new(), events: Vec::new() };
+        let typed = Typed { inlet, topic, message: None, note: None, collected };
         Self(CachePadded::new(RefCell::new(Box::new(typed))))
     }
 }
@@ -200,7 +210,7 @@ impl<T: Shown> Source for Typed<T> {
         })
     }
 
-    fn recv_batch(
+    fn handle_batch(
         &mut self,
         max: usize,
         (handler, context): (Handler, *mut c_void),
@@ -218,11 +228,31 @@ impl<T: Shown> Source for Typed<T> {
             handler(context, &event);
         };
         self.message = None;
-        self.inlet.recv_batch(max, show, wait)
+        self.inlet.handle_batch(max, show, wait)
     }
 
-    fn declare_handled(&mut self) -> Outcome {
-        self.inlet.declare_handled()
+    fn collect(&mut self, max: usize, wait: Wait<'_>) -> Outcome<&[mainspring_event]> {
+        self.message = None;
+        let Collected { messages, notes, events } = &mut self.collected;
+        messages.clear();
+        self.inlet.recv_batch(max, messages, wait)?;
+
+        notes.clear();
+        notes.extend(messages.iter().map(|(_, message)| message.note()));
+        events.clear();
+        events.extend(messages.iter().zip(notes).map(|((seq, message), note)| {
+            mainspring_event::new(
+                mainspring_event_kind::MAINSPRING_MESSAGE,
+                *seq,
+                message.data(),
+                note.as_ref(),
+            )
+        }));
+        Ok(events)
+    }
+
+    fn declare_handled(&mut self) {
+        self.inlet.declare_handled();
     }
 
     fn missed(&self) -> u64 {
@@ -286,7 +316,7 @@ extern "C" fn mainspring_receiver_recv_event(
 /// `handler` runs on the calling thread. It may send, and must not throw, jump out, or free this receiver.
 ///
 /// A message counts as handled when `handler` has returned for it, so a crash after that loses it. To write a batch
-/// after this call, subscribe with stage=true, and call `mainspring_receiver_handled` when the batch is written.
+/// after the call, take `mainspring_receiver_collect`.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_receiver_recv_batch(
     receiver: Option<&mainspring_receiver>,
@@ -304,7 +334,33 @@ extern "C" fn mainspring_receiver_recv_batch(
             return Err(invalid("a batch has at least one message"));
         }
         let (handler, wait) = ((required(handler)?, context), Wait::new(timeout_ms, waiter));
-        *count = exclusive(&required(receiver)?.0)?.recv_batch(max, handler, wait)?;
+        *count = exclusive(&required(receiver)?.0)?.handle_batch(max, handler, wait)?;
+        Ok(())
+    })
+}
+
+/// Receives up to `max` messages: `messages` gets an array of `count` events. The receiver owns them until it next
+/// receives. Blocks until there is the first one. One thread.
+///
+/// The messages count as handled when the receiver is asked again, or at `mainspring_receiver_handled`. So a pool
+/// repeats the batch of a worker that crashes while it writes them.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_receiver_collect(
+    receiver: Option<&mainspring_receiver>,
+    max: usize,
+    timeout_ms: i64,
+    waiter: Option<&mainspring_waiter>,
+    messages: Option<&mut MaybeUninit<*const mainspring_event>>,
+    count: Option<&mut MaybeUninit<usize>>,
+) -> mainspring_status {
+    call(|| {
+        let (messages, count) = (required(messages)?.write(ptr::null()), required(count)?.write(0));
+        if max == 0 {
+            return Err(invalid("a batch has at least one message"));
+        }
+        let mut receiver = exclusive(&required(receiver)?.0)?;
+        let events = receiver.collect(max, Wait::new(timeout_ms, waiter))?;
+        (*messages, *count) = (events.as_ptr(), events.len());
         Ok(())
     })
 }
@@ -331,7 +387,10 @@ extern "C" fn mainspring_receiver_missed(
 extern "C" fn mainspring_receiver_handled(
     receiver: Option<&mainspring_receiver>,
 ) -> mainspring_status {
-    call(|| exclusive(&required(receiver)?.0)?.declare_handled())
+    call(|| {
+        exclusive(&required(receiver)?.0)?.declare_handled();
+        Ok(())
+    })
 }
 
 /// Returns how often a pool has repeated the last message: 0 at its first delivery. That is unknown after a batch. The

@@ -87,6 +87,14 @@ pub enum Event {
     },
     /// A later process has the name of this node, which is no member any more.
     Replaced,
+    /// A topic no longer reports the jobs that a pool misses. The pool has had no worker for an hour, or the program has
+    /// asked for that, or the topic is unused.
+    PoolForgotten {
+        /// The topic.
+        topic: String,
+        /// The pool.
+        pool: String,
+    },
 }
 
 impl fmt::Display for Event {
@@ -120,6 +128,9 @@ impl fmt::Display for Event {
                 write!(f, "no more messages of {topic:?} from {node}: {reason}")
             }
             Self::Replaced => f.write_str("another node has taken over the name of this one"),
+            Self::PoolForgotten { topic, pool } => {
+                write!(f, "the pool {pool:?} of {topic:?} has no worker, and is forgotten")
+            }
         }
     }
 }
@@ -138,6 +149,7 @@ impl Event {
             Self::Unsubscribed { .. } => "unsubscribed",
             Self::Lost { .. } => "lost",
             Self::Replaced => "replaced",
+            Self::PoolForgotten { .. } => "pool_forgotten",
         }
     }
 

@@ -10,6 +10,7 @@
 //! | `wire` | what nodes say before messages flow; how a stream is read |
 //! | `peers` | the other nodes, and the one connection to each |
 //! | `gossip` | the membership |
+//! | `start_up` | the subscriptions that were running before this node |
 //! | `registry`, `core` | the topics by name; what all parts share |
 //! | `connect` | opening, accepting and serving connections |
 //! | `link` | the messages of one publisher for one subscriber, as bytes of a stream |
@@ -40,6 +41,7 @@ pub mod link;
 mod peers;
 mod reason;
 mod registry;
+mod start_up;
 mod stats;
 mod time;
 mod topic;
@@ -59,8 +61,8 @@ pub use stats::{NodeStats, PeerStats, PoolStats, SubscriberStats, TopicStats, Wo
 #[doc(hidden)] // for tests
 pub use topic::dry_run;
 pub use topic::{
-    Ask, AskError, Delivery, Gap, Publisher, ReachedError, Received, ServeOptions, Service,
-    SharedPublisher, Slow, SubscribeOptions, Subscriber, Topic, TopicError, TopicOptions,
+    Ask, AskError, Delivery, FlushError, Gap, Publisher, ReachedError, Received, ServeOptions,
+    Service, SharedPublisher, Slow, SubscribeOptions, Subscriber, Topic, TopicError, TopicOptions,
     Undeliverable, Undelivered,
 };
 
@@ -101,9 +103,13 @@ pub(crate) use {peers::Peer, registry::Layer, wire::LAYER, wire::Reader, wire::U
 ///
 /// # The end
 ///
-/// [`leave`](Self::leave) ends a node in order. Dropping it ends it at once: what other nodes have not handled by then
-/// is undelivered, and local subscribers close. The engine goes on in both cases. If the engine is closed first,
-/// the node's topics end as if it had left.
+/// [`leave`](Self::leave) ends a node in order, and only that call tells whether a message was lost.
+/// [`abort`](Self::abort) ends it at once. The engine goes on. If the engine is closed first, the node's topics end as
+/// if it had left.
+///
+/// The drop of a node blocks while the subscribers on other nodes handle the rest of its messages. It gives up after a
+/// second in which they have handled none, and after five seconds in all. It waits for no subscriber of this node, and
+/// for no pool without a worker. In a [runtime](Builder::runtime) of the program, the drop cannot wait, and aborts.
 ///
 /// The port is free when `leave` has its result, or when the drop returns. In a [runtime](Builder::runtime) of the
 /// program, a node that is dropped while it leaves goes on leaving, and keeps its port until then.
@@ -128,6 +134,7 @@ pub struct Node {
     entry: Mutex<Option<Entry>>,
     /// How long it may take to leave, once it leaves.
     leaves_within: Mutex<Option<Duration>>,
+    is_aborted: bool,
 }
 
 impl Node {
@@ -137,7 +144,13 @@ impl Node {
     }
 
     fn new(core: Arc<Core>, thread: Option<NodeThread>) -> Self {
-        Self { core, thread, entry: Mutex::default(), leaves_within: Mutex::default() }
+        Self {
+            core,
+            thread,
+            entry: Mutex::default(),
+            leaves_within: Mutex::default(),
+            is_aborted: false,
+        }
     }
 
     /// Returns the layer above this node. If there is none, `make` makes it.
@@ -414,7 +427,8 @@ impl Node {
     /// What is not handled in time is undelivered. Telling the other nodes can take a second or two more.
     ///
     /// The result is false if a message of this node was ever undelivered, a subscriber has not finished step 1, or the
-    /// last state of an object has not arrived. It is also false if a topic has lost its subscribers since the call,
+    /// last state of an object has not arrived. It is also false if a [`Publisher`] may have missed a subscriber that ran
+    /// before this node, if a topic has lost its subscribers since the call,
     /// and a broadcast has found none, or if the end of a [registered](Self::register) device has not reached a
     /// monitor in time.
     ///
@@ -443,12 +457,34 @@ impl Node {
             is_whole
         })
     }
+
+    /// Ends the node at once, also while it leaves. What other nodes have not handled by then is undelivered.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
+    /// let mut orders = node.topic::<u32>("orders")?.subscribe()?;
+    /// node.abort();
+    /// assert!(orders.recv().is_err());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread while the other nodes are told: for milliseconds, and three seconds at most.
+    pub fn abort(mut self) {
+        self.is_aborted = true;
+    }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
         drop(self.entry.get_mut().take());
-        let leaves_within = *self.leaves_within.get_mut();
+        let leaves_within = self.leaves_within.get_mut().filter(|_| !self.is_aborted);
+        if self.thread.is_some() && leaves_within.is_none() && !self.is_aborted {
+            core::send_rest(&self.core);
+        }
+
         let aborting = leaves_within
             .is_none()
             .then(|| self.core.tasks.spawn_detached(core::abort(self.core.clone())));

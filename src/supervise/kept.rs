@@ -10,7 +10,7 @@
 //! A loan owns its message, and the receiver is locked only for one poll. A loan is dropped with the work of its life,
 //! which is before the supervisor gets the report. So the next life finds the returned message before any other.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Deref;
 use std::task::{self, Poll, Waker, ready};
@@ -21,7 +21,7 @@ use super::panic::catch;
 use super::rules::Change;
 use super::tree::Context;
 use super::wait::{Signal, until};
-use crate::engine::Outcome;
+use crate::engine::{Jobs, Outcome};
 use crate::sync::{Arc, Mutex, block_on};
 use crate::{Event, Notice, Receiver, RecvError, Sender, Seq};
 
@@ -31,7 +31,8 @@ use crate::{Event, Notice, Receiver, RecvError, Sender, Seq};
 /// nothing of a restart but backpressure. The children of a pool can share one; each message goes to one of them.
 ///
 /// The receiver's [progress](Receiver::progress) passes a message when it is finished or set aside, also if the
-/// receiver is a [stage](Receiver::stage). The publisher of a topic gets a message back that was set aside.
+/// receiver is a [stage](Receiver::stage). A wait for a message that was set aside fails, the receivers
+/// [behind](Receiver::behind) pass over it, and the publisher of a topic gets it back.
 /// If a message that was set aside is a job of a topic's pool, the publisher may first repeat it at another worker.
 ///
 /// One child gets its messages in order. An overdue life keeps its one message and gets no further one, and the next
@@ -122,23 +123,32 @@ struct Queue<T: Send + 'static> {
     repeats_max: u32,
     drains_at_stop: bool,
     stats: KeptStats,
-    /// The messages that are lent or returned, the oldest first. None if the receiver publishes no progress.
-    open: Option<VecDeque<Seq>>,
+    /// How many messages are lent or returned.
+    unfinished: usize,
+    /// None if no other thread needs to know of these messages.
+    jobs: Option<Arc<Jobs>>,
 }
 
 impl<T: Send + 'static> Queue<T> {
+    /// The receiver has returned this message.
+    fn begin(&mut self, seq: Seq) {
+        self.unfinished += 1;
+        self.receiver.set_lent(true);
+        if let Some(jobs) = &self.jobs {
+            self.receiver.open_job(jobs, seq);
+        }
+    }
+
     /// No child gets this message again.
     fn finish(&mut self, seq: Seq, outcome: Outcome) {
         match outcome {
             Outcome::Handled => self.stats.handled += 1,
-            Outcome::GivenUp | Outcome::Refused => self.stats.set_aside += 1,
-            Outcome::Recalled => unreachable!("a recalled message is not lent"),
+            _ => self.stats.set_aside += 1,
         }
-        if let Some(open) = &mut self.open
-            && let Ok(index) = open.binary_search(&seq)
-        {
-            open.remove(index);
-            self.receiver.finish(seq, outcome, open.front().copied());
+        self.unfinished -= 1;
+        self.receiver.set_lent(self.unfinished > 0);
+        if let Some(jobs) = &self.jobs {
+            jobs.end(seq, outcome);
         }
     }
 }
@@ -147,7 +157,8 @@ impl<T: Send + 'static> Kept<T> {
     /// Keeps a receiver.
     pub fn new(mut receiver: Receiver<T>) -> Self {
         let queue = Mutex::new(Queue {
-            open: receiver.await_outcomes().then(VecDeque::new),
+            unfinished: 0,
+            jobs: receiver.follow_jobs(),
             receiver,
             returned: BTreeMap::new(),
             repeats_max: 1,
@@ -379,9 +390,7 @@ impl<T: Send + 'static> Lender<T> {
         }
         Poll::Ready(match ready!(found) {
             Ok((seq, message)) => {
-                if let Some(open) = &mut queue.open {
-                    open.push_back(seq);
-                }
+                queue.begin(seq);
                 Ok(loan(seq, 0, message))
             }
             Err(RecvError::Notice) => match queue.receiver.try_recv_event() {

@@ -152,7 +152,7 @@ fn messages_of_one_thread_allocate_nothing() {
             engine.pass();
             let mut taken = 0;
             while taken < 3 {
-                taken += rx.recv_batch(8, |_, _| ()).unwrap();
+                taken += rx.handle_batch(8, |_, _| ()).unwrap();
                 engine.pass();
             }
         });
@@ -160,7 +160,7 @@ fn messages_of_one_thread_allocate_nothing() {
             while tx.try_send(1).is_ok() {}
             engine.run_until_idle();
             while rx.try_recv().is_ok() {}
-            assert_eq!(rx.try_recv_batch(4, |_, _| ()), Err(TryRecvError::Empty));
+            assert_eq!(rx.try_handle_batch(4, |_, _| ()), Err(TryRecvError::Empty));
         });
         assert_allocates_nothing("an outbox", || {
             out.send(to[0], 1).unwrap();
@@ -261,7 +261,7 @@ fn blocked_senders_allocate_nothing() {
         let mut round = |_| {
             let mut taken = 0;
             while taken < 4 {
-                taken += rx.recv_batch(1, |_, _| ()).unwrap();
+                taken += rx.handle_batch(1, |_, _| ()).unwrap();
             }
         };
         (0..200).for_each(&mut round);
@@ -369,7 +369,7 @@ fn broadcasting_allocates_nothing() {
                 match (way + nth) % 3 {
                     0 => while rx.try_recv().is_ok() {},
                     1 => while rx.try_recv_ref().is_ok() {},
-                    _ => while rx.try_recv_batch_ref(3, |_, _| ()).is_ok() {},
+                    _ => while rx.try_handle_batch_ref(3, |_, _| ()).is_ok() {},
                 }
             }
         }

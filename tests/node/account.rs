@@ -73,7 +73,7 @@ fn each_way_to_receive_messages_passes_over_gaps() {
     type Read = fn(Receiver<Bytes>) -> usize;
     let ways: [Read; 6] = [
         |mut rx| rx.messages().count(),
-        |mut rx| std::iter::from_fn(|| rx.recv_batch(9, |_, _| ()).ok()).sum(),
+        |mut rx| std::iter::from_fn(|| rx.handle_batch(9, |_, _| ()).ok()).sum(),
         |mut rx| std::iter::from_fn(|| rx.recv_ref().ok().map(drop)).count(),
         |mut rx| std::iter::from_fn(|| smol::block_on(rx.recv_async()).ok()).count(),
         |rx| rx.map(drop).messages().count(),

@@ -117,7 +117,7 @@ impl Account {
         (batch, rest): (usize, Duration),
         mut handle: impl FnMut(Seq, &Quote),
     ) -> Self {
-        while let Ok(1..) = quotes.recv_batch_ref(batch, |seq, quote| {
+        while let Ok(1..) = quotes.handle_batch_ref(batch, |seq, quote| {
             self.see(seq, quote);
             handle(seq, quote);
         }) {

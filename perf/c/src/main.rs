@@ -93,7 +93,7 @@ fn rust_batches(count: usize) -> u64 {
             .try_for_each(|_| sender.send_batch(messages.iter().copied()).ok().map(drop))
     });
     let mut sum = 0;
-    while receiver.recv_batch_ref(BATCH, |_, message| sum += word(message)).is_ok() {}
+    while receiver.handle_batch_ref(BATCH, |_, message| sum += word(message)).is_ok() {}
     sum
 }
 

@@ -151,5 +151,5 @@ fn dispatcher(time: Duration) -> Result<Delays> {
 
 /// Receives a batch of one message. After `recv`, the message would count as handled only at the next call.
 fn handle_one(receiver: &mut impl Receiver<u64>) -> Result<(), Closed> {
-    receiver.recv_batch(1, drop).map(drop)
+    receiver.handle_batch(1, drop).map(drop)
 }

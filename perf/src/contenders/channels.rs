@@ -223,7 +223,7 @@ impl<T: Message> Receiver<T> for RapidfireRx<T> {
     }
 
     #[inline]
-    fn try_recv_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
+    fn try_handle_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
         // On an empty channel, the future would register a waker. Dropping it loses no message.
         if !self.from.is_empty() {
             let receive = pin!(self.from.recv_many(&mut self.batch, max));

@@ -120,12 +120,12 @@ impl Receiver for Subscriber {
     }
 
     #[inline]
-    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
-        self.recv_batch_by_ref(max, |value| take(*value))
+    fn handle_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
+        self.handle_batch_by_ref(max, |value| take(*value))
     }
 
     #[inline]
-    fn recv_batch_by_ref(
+    fn handle_batch_by_ref(
         &mut self,
         max: usize,
         mut read: impl FnMut(&u64),

@@ -50,15 +50,15 @@ pub(crate) trait Receiver<T = u64>: Send + 'static {
 
     /// Receives up to `max` messages without blocking. Returns their number.
     #[inline]
-    fn try_recv_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
+    fn try_handle_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
         std::iter::from_fn(|| self.try_recv()).take(max).map(take).count()
     }
 
     /// Waits for a message, and receives up to `max`. Returns their number.
     #[inline]
-    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(T)) -> Result<usize, Closed> {
+    fn handle_batch(&mut self, max: usize, mut take: impl FnMut(T)) -> Result<usize, Closed> {
         take(self.recv()?);
-        Ok(1 + self.try_recv_batch(max - 1, take))
+        Ok(1 + self.try_handle_batch(max - 1, take))
     }
 
     /// Receives a message by reference, without a copy if the contender supports it.
@@ -69,8 +69,12 @@ pub(crate) trait Receiver<T = u64>: Send + 'static {
 
     /// Receives several messages by reference, without copies if the contender supports it.
     #[inline]
-    fn recv_batch_by_ref(&mut self, max: usize, mut read: impl FnMut(&T)) -> Result<usize, Closed> {
-        self.recv_batch(max, |value| read(&value))
+    fn handle_batch_by_ref(
+        &mut self,
+        max: usize,
+        mut read: impl FnMut(&T),
+    ) -> Result<usize, Closed> {
+        self.handle_batch(max, |value| read(&value))
     }
 
     /// Receives a message without blocking, with the operation that also reports other events, if there is one.

@@ -241,8 +241,8 @@ impl Receiver for mainspring::Receiver<u64> {
     }
 
     #[inline]
-    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
-        Self::recv_batch(self, max, |_, value| take(value)).map_err(|_| Closed)
+    fn handle_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
+        Self::handle_batch(self, max, |_, value| take(value)).map_err(|_| Closed)
     }
 
     #[inline]
@@ -251,12 +251,12 @@ impl Receiver for mainspring::Receiver<u64> {
     }
 
     #[inline]
-    fn recv_batch_by_ref(
+    fn handle_batch_by_ref(
         &mut self,
         max: usize,
         mut read: impl FnMut(&u64),
     ) -> Result<usize, Closed> {
-        self.recv_batch_ref(max, |_, value| read(value)).map_err(|_| Closed)
+        self.handle_batch_ref(max, |_, value| read(value)).map_err(|_| Closed)
     }
 
     #[inline]
@@ -297,7 +297,7 @@ impl Receiver for Merge<u64> {
     }
 
     #[inline]
-    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
-        Self::recv_batch(self, max, |_, value| take(value)).map_err(|_| Closed)
+    fn handle_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
+        Self::handle_batch(self, max, |_, value| take(value)).map_err(|_| Closed)
     }
 }

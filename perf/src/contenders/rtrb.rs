@@ -68,7 +68,7 @@ impl<T: Message> Receiver<T> for Consumer<T> {
     }
 
     #[inline]
-    fn recv_batch(&mut self, max: usize, take: impl FnMut(T)) -> Result<usize, Closed> {
+    fn handle_batch(&mut self, max: usize, take: impl FnMut(T)) -> Result<usize, Closed> {
         let available = waiting::spin_until(|| {
             let abandoned = self.is_abandoned();
             match self.slots().min(max) {

@@ -101,7 +101,7 @@ impl Inputs for Merge<u64> {
         }
         let mut left = count as usize;
         while left > 0 {
-            left -= Receiver::recv_batch(self, max.min(left), &mut take)?;
+            left -= Receiver::handle_batch(self, max.min(left), &mut take)?;
         }
         Ok(())
     }
@@ -215,14 +215,14 @@ impl Receiver for Stage {
     #[inline]
     fn recv(&mut self) -> Result<u64, Closed> {
         let mut received = None;
-        self.0.recv_batch(1, |_, value| received = Some(value)).map_err(|_| Closed)?;
+        self.0.handle_batch(1, |_, value| received = Some(value)).map_err(|_| Closed)?;
         received.ok_or(Closed)
     }
 
     #[inline]
     fn try_recv(&mut self) -> Option<u64> {
         let mut received = None;
-        self.0.try_recv_batch(1, |_, value| received = Some(value)).ok()?;
+        self.0.try_handle_batch(1, |_, value| received = Some(value)).ok()?;
         received
     }
 }

@@ -93,8 +93,8 @@ impl<T, R: Receiver<T>> Receiver<T> for Polling<R> {
     }
 
     #[inline]
-    fn try_recv_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
-        self.end.try_recv_batch(max, take)
+    fn try_handle_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
+        self.end.try_handle_batch(max, take)
     }
 }
 

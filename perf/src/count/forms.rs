@@ -43,8 +43,8 @@ pub(super) const ALL: &[Form] = &[
     form("recv_event",            450, |on, n| pass(n, on.channel(), |rx| message(rx.recv_event()))),
     form("try_recv_event",        450, |on, n| pass(n, on.channel(), |rx| message(rx.try_recv_event()))),
     form("recv_event_async",      450, |on, n| pass(n, on.channel(), |rx| message(ready(rx.recv_event_async())))),
-    form("recv_batch",            550, |on, n| pass(n, on.channel(), batch)),
-    form("try_recv_batch",        550, |on, n| pass(n, on.channel(), polled_batch)),
+    form("handle_batch",            550, |on, n| pass(n, on.channel(), batch)),
+    form("try_handle_batch",        550, |on, n| pass(n, on.channel(), polled_batch)),
     form("progress, recv",        550, |on, n| with_progress(on, n, |rx| value(rx.recv()))),
     form("progress, try_recv",    550, |on, n| with_progress(on, n, |rx| value(rx.try_recv()))),
     form("progress, recv_async",  550, |on, n| with_progress(on, n, |rx| value(ready(rx.recv_async())))),
@@ -145,14 +145,14 @@ fn ready<F: Future>(future: F) -> F::Output {
 #[inline]
 fn batch(receiver: &mut Receiver<u64>) -> Option<u64> {
     let mut received = None;
-    receiver.recv_batch(BATCH, |_, value| received = Some(value)).ok()?;
+    receiver.handle_batch(BATCH, |_, value| received = Some(value)).ok()?;
     received
 }
 
 #[inline]
 fn polled_batch(receiver: &mut Receiver<u64>) -> Option<u64> {
     let mut received = None;
-    receiver.try_recv_batch(BATCH, |_, value| received = Some(value)).ok()?;
+    receiver.try_handle_batch(BATCH, |_, value| received = Some(value)).ok()?;
     received
 }
 

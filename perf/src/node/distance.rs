@@ -88,7 +88,7 @@ fn subscription(ends: &Ends, unhandled_max: usize, time: Duration) -> f64 {
         received.recv_async().await.expect("the near end sends");
         let mut meter = Meter::new(time);
         loop {
-            let batch = received.recv_batch_async(usize::MAX, |_, _| {}).await;
+            let batch = received.handle_batch_async(usize::MAX, |_, _| {}).await;
             if let Some(rate) = meter.add(MESSAGE * batch.expect("the near end sends")) {
                 return rate;
             }

@@ -145,7 +145,7 @@ pub(super) fn run<T: Payload>(
     ends.far.spawn(async move {
         let mut to_answer = Vec::new();
         while received
-            .recv_batch_async(usize::MAX, |_, message: T| {
+            .handle_batch_async(usize::MAX, |_, message: T| {
                 if message.mark() == 0xff {
                     to_answer.push(message);
                 }

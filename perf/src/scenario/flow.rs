@@ -98,7 +98,7 @@ pub(super) fn receive(
     } else {
         while expected.count > 0 {
             let add = |message| sum = sum.wrapping_add(message);
-            expected.subtract(receiver.recv_batch(BATCH_RECEIVED, add)?)?;
+            expected.subtract(receiver.handle_batch(BATCH_RECEIVED, add)?)?;
         }
     }
     expected.check(sum)

@@ -52,7 +52,7 @@ fn read(receiver: &mut impl Receiver, mut expected: Expected, batch: usize) -> R
     } else {
         while expected.count > 0 {
             let add = |message: &u64| sum = sum.wrapping_add(*message);
-            expected.subtract(receiver.recv_batch_by_ref(BATCH_RECEIVED, add)?)?;
+            expected.subtract(receiver.handle_batch_by_ref(BATCH_RECEIVED, add)?)?;
         }
     }
     expected.check(sum)

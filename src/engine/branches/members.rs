@@ -35,16 +35,22 @@ pub(crate) fn join(member: Arc<Cursor>, sent: Vec<Sent>, new_inbox: Option<Arc<I
     })
 }
 
-/// Returns the change by which a member ends, after the broadcasts `sent`.
-pub(crate) fn leave(member: Option<Arc<Cursor>>, sent: Vec<Sent>) -> Change {
+/// Returns the change by which a member ends, after the broadcasts `sent`. It calls `at` with the clock.
+pub(crate) fn leave(
+    member: Option<Arc<Cursor>>,
+    sent: Vec<Sent>,
+    at: impl FnOnce(u64) + Send + 'static,
+) -> Change {
     end_after(sent, move |dispatcher| {
+        at(dispatcher.now());
         if let Some(member) = member {
             member.end(dispatcher.destinations());
         }
     })
 }
 
-/// Returns the change by which a stage closes. It calls `stop` with the clock, after the broadcasts `sent`.
+/// Returns the change by which a member in front of other receivers closes.
+/// It calls `stop` with the clock, after the broadcasts `sent`.
 pub(crate) fn stop_stage(
     inbox: Arc<Inbox>,
     sent: Vec<Sent>,

@@ -18,7 +18,9 @@
 //! Only a send that had begun before the close can publish, so the drain is repeated a limited number of times.
 //!
 //! **When all is quiet.** [`Engine::close_when_quiet`](crate::Engine::close_when_quiet) leaves out the first two steps
-//! until its time is up. So senders go on, and the drain is repeated until one check finds everything received.
+//! until its time is up. So senders go on, and the drain is repeated until one check finds everything received. A
+//! receiver without a `Progress` publishes nothing when it asks again. So the close looks now and then whether it has
+//! parked, for a limited time.
 //!
 //! **The report** is made when every sender has the flag CLOSED, and before any receiver learns of the end. A receiver
 //! that learned of it could leave, and drop what was published after the last pass. So no message is lost without being
@@ -28,6 +30,7 @@
 //! **The drain** goes through the receivers, and waits for one after the other. `receive/endpoint/remainder.rs` says
 //! what wakes it. Threads and tasks take the same [steps](Step); a task yields between them.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
@@ -40,10 +43,13 @@ use crate::engine::lane::LaneState;
 use crate::engine::receive::{Endpoint, Remainder};
 use crate::engine::trace;
 use crate::engine::wait::{Deadline, Parker};
-use crate::sync::{Arc, Sleep, back_off, cooperative};
+use crate::sync::{Arc, QUIET_PATIENCE, Sleep, back_off, block_on, cooperative};
 
 /// A task yields when it has looked at so many shards and receivers.
 const LOOKS_PER_STEP: usize = 256;
+
+/// The time between two looks at a receiver that may be at work.
+const LOOK_AGAIN: Duration = Duration::from_millis(1);
 
 /// Until when senders may go on.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -66,11 +72,14 @@ pub(super) struct Close<'a> {
     receivers: Vec<Arc<Endpoint>>,
     /// This round has waited, so the receivers that it has passed can have new messages.
     has_waited: bool,
+    /// Until when the close waits for each receiver that may be at work, by its id.
+    patience: BTreeMap<u64, Option<Deadline>>,
 }
 
 /// What the thread or task of a close does next.
 enum Step {
     Yield,
+    Pause,
     Wait(Remainder),
     Return(Closing),
 }
@@ -85,6 +94,7 @@ impl<'a> Close<'a> {
             shards: Alive::new(),
             receivers: Vec::new(),
             has_waited: false,
+            patience: BTreeMap::new(),
         };
         if stop == StopSenders::AtOnce {
             close.stop_senders();
@@ -97,6 +107,7 @@ impl<'a> Close<'a> {
         loop {
             match self.step() {
                 Step::Yield => {}
+                Step::Pause => block_on(Sleep::after(LOOK_AGAIN)),
                 Step::Wait(mut remainder) => {
                     while !self.shard.park_once(&mut remainder, self.deadline) && !self.is_late() {}
                 }
@@ -110,6 +121,7 @@ impl<'a> Close<'a> {
         loop {
             match self.step() {
                 Step::Yield => yield_task().await,
+                Step::Pause => Sleep::after(LOOK_AGAIN).await,
                 Step::Wait(mut remainder) => {
                     let mut task_wait = TaskWait::default();
                     let done_or_late =
@@ -143,6 +155,9 @@ impl<'a> Close<'a> {
                 self.receivers.pop();
             } else if self.has_waited {
                 self.begin_round();
+            } else if !self.is_quiet() {
+                self.begin_round();
+                return Step::Pause;
             } else if let Some(closing) = self.try_finish(is_last) {
                 return Step::Return(closing);
             } else {
@@ -170,11 +185,34 @@ impl<'a> Close<'a> {
         self.has_stopped_senders = true;
     }
 
+    /// Whether no receiver is left to wait for that may still send because of its last message.
+    fn is_quiet(&mut self) -> bool {
+        let Some(patience) = QUIET_PATIENCE.filter(|_| !self.has_stopped_senders) else {
+            return true;
+        };
+        let earlier = std::mem::take(&mut self.patience);
+        let until = |id| earlier.get(&id).copied().unwrap_or_else(|| Deadline::after(patience));
+        let at_work = Endpoint::all(self.shard).into_iter().filter(|it| it.may_be_at_work());
+        self.patience = at_work.map(|receiver| (receiver.id, until(receiver.id))).collect();
+        self.patience.keys().all(|&id| !self.has_patience_for(id))
+    }
+
+    fn has_patience_for(&self, receiver: u64) -> bool {
+        let is_over = |until: &Option<Deadline>| until.is_some_and(Deadline::has_passed);
+        QUIET_PATIENCE.is_some()
+            && !self.has_stopped_senders
+            && !self.patience.get(&receiver).is_some_and(is_over)
+    }
+
     /// Closes everything after a drain. None if another message has come meanwhile, and there is time for it.
     fn try_finish(&self, is_last: bool) -> Option<Closing> {
         let shard = self.shard;
+        let is_done = |receiver: &Arc<Endpoint>| {
+            receiver.is_drained()
+                && !(self.has_patience_for(receiver.id) && receiver.may_be_at_work())
+        };
         let find_left = || {
-            if Endpoint::all(shard).iter().all(|receiver| receiver.is_drained()) {
+            if Endpoint::all(shard).iter().all(is_done) {
                 return Some(Vec::new());
             }
             is_last.then(|| left_in(shard))

@@ -176,7 +176,7 @@ impl<T: Send + 'static> Receiver<T> {
     /// # Panics
     ///
     /// If `f` panics. The message that `f` was lent has been received; the next messages have not.
-    pub fn recv_batch_ref(
+    pub fn handle_batch_ref(
         &mut self,
         max: usize,
         mut f: impl FnMut(Seq, &T),
@@ -204,7 +204,7 @@ impl<T: Send + 'static> Receiver<T> {
     /// # Panics
     ///
     /// If `f` panics. The message that `f` was lent has been received; the next messages have not.
-    pub fn try_recv_batch_ref(
+    pub fn try_handle_batch_ref(
         &mut self,
         max: usize,
         mut f: impl FnMut(Seq, &T),

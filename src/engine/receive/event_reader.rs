@@ -27,7 +27,7 @@ pub(super) struct EventReader<T> {
     pub(super) last_seq: Seq,
     pub(super) runs: RunReader<T>,
     pub(super) shard: Arc<Shard>,
-    /// What is left to return after a stage in front of this receiver has ended early.
+    /// What is left to return after a receiver in front of this one has ended early.
     pub(super) last_notice: Option<Box<LastNotice>>,
     /// The highest result of [`caught_up_to`](Self::caught_up_to).
     pub(super) caught_up: Seq,
@@ -35,7 +35,7 @@ pub(super) struct EventReader<T> {
 
 impl<T: Send + 'static> EventReader<T> {
     pub(super) fn new(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Self {
-        let timed = shard.time_origin().map(|_| Dependencies::with_timestamps(&endpoint.inbox));
+        let timed = shard.time_origin().map(|_| Dependencies::with_timestamps(&endpoint));
         let dependencies = timed.map(|(dependencies, cell)| {
             endpoint.set_progress(&cell);
             dependencies
@@ -199,7 +199,7 @@ impl<T: Send + 'static> EventReader<T> {
         next
     }
 
-    /// Looks whether a stage in front has ended early, and nothing is left that it allows. `next` was found by the last
+    /// Looks whether a receiver in front has ended early, and nothing is left that it allows. `next` was found by the last
     /// look, and is updated.
     #[cold]
     fn check_stages(&mut self, next: &mut Option<u64>) {
@@ -216,6 +216,9 @@ impl<T: Send + 'static> EventReader<T> {
         if next.is_none_or(|next| next > handled) {
             let seq = self.now().max(self.last_seq).get();
             self.last_notice = Some(Box::new(LastNotice::new(notice, seq)));
+            self.runs.endpoint.shut_out(&self.shard, handled);
+            // The receivers behind this one end when it has come so far.
+            self.for_dependencies(|it| it.publish(handled));
         }
     }
 
@@ -240,7 +243,7 @@ impl<T: Send + 'static> EventReader<T> {
             && let Some(dependencies) = &mut self.dependencies
             && dependencies.allows_at_once(next)
         {
-            return self.limit_for_recalls(1) > 0;
+            return self.count_to_take(1) > 0;
         }
         self.check_dependencies()
     }
@@ -249,16 +252,32 @@ impl<T: Send + 'static> EventReader<T> {
     #[inline(never)]
     fn check_dependencies(&mut self) -> bool {
         self.publish_handled();
-        self.runs.has_more() && self.find_run() && self.limit_for_recalls(1) > 0
+        self.runs.has_more() && self.find_run() && self.count_to_take(1) > 0
     }
 
     /// Returns how many of the next `max` messages the caller may take, which it has to do at once. It has found one.
     #[inline(always)]
-    pub(super) fn limit_for_recalls(&mut self, max: usize) -> usize {
-        match &self.dependencies {
-            Some(dependencies) if dependencies.allows_recalls => usize::from(!self.drop_recalled()),
-            _ => max,
+    pub(super) fn count_to_take(&mut self, max: usize) -> usize {
+        let Some(dependencies) = &mut self.dependencies else { return max };
+        if dependencies.is_lost_ahead(|| self.runs.seq_at_hand()) {
+            self.drop_lost_ahead();
+            0
+        } else if dependencies.allows_recalls {
+            usize::from(!self.drop_recalled())
+        } else {
+            max
         }
+    }
+
+    /// Drops the next message, which a receiver in front has lost.
+    #[cold]
+    fn drop_lost_ahead(&mut self) {
+        let Some((seq, value)) = self.runs.take_from_run() else { return };
+        self.runs.inbox().unhandled_or_new().add_lost(seq.get()..=seq.get());
+        self.runs.endpoint.add_missed(1);
+        self.begin_quiet(seq);
+        // The caller has not asked for this value, so a panic of its destructor is not the caller's.
+        drop_catching(value, &mut None);
     }
 
     /// Drops the next message if it was recalled, and returns whether it was.
@@ -271,6 +290,9 @@ impl<T: Send + 'static> EventReader<T> {
         };
         // The caller has not asked for this value, so a panic of its destructor is not the caller's.
         drop_catching(value, &mut None);
+        if self.dependencies.as_ref().is_some_and(|it| it.can_end_early()) {
+            self.runs.inbox().unhandled_or_new().add_lost(seq.get()..=seq.get());
+        }
         self.dependencies.as_ref().inspect(|it| it.tell_observer(seq, Outcome::Recalled));
         true
     }

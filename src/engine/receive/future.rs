@@ -68,7 +68,7 @@ impl<T: Send + 'static> Receiver<T> {
     /// # Panics
     ///
     /// If `f` panics. The message that `f` was given has been received; the next messages have not.
-    pub fn recv_batch_async<'a, F>(
+    pub fn handle_batch_async<'a, F>(
         &'a mut self,
         max: usize,
         mut f: F,
@@ -97,7 +97,7 @@ impl<T: Send + 'static> Receiver<T> {
     /// # Panics
     ///
     /// If `f` panics. The message that `f` was lent has been received; the next messages have not.
-    pub fn recv_batch_ref_async<'a, F>(
+    pub fn handle_batch_ref_async<'a, F>(
         &'a mut self,
         max: usize,
         mut f: F,

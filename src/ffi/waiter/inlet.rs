@@ -15,19 +15,17 @@ pub(in crate::ffi) struct Inlet<T: Send + 'static> {
     receiver: Receiver<T>,
     /// The last call that receives has found nothing, and has left its waker.
     is_parked: bool,
-    /// Only `declare_handled` makes a message count as handled.
-    is_stage: bool,
 }
 
 impl<T: Send + 'static> Inlet<T> {
     pub(in crate::ffi) fn new(receiver: Receiver<T>) -> Self {
-        Self { receiver, is_parked: false, is_stage: false }
+        Self { receiver, is_parked: false }
     }
 
     /// Makes the receiver a [stage](Receiver::stage).
     pub(in crate::ffi) fn stage(mut receiver: Receiver<T>) -> Self {
         receiver.stage();
-        Self { is_stage: true, ..Self::new(receiver) }
+        Self::new(receiver)
     }
 
     /// Returns the receiver, and leaves a pending wake-up in place.
@@ -68,32 +66,40 @@ impl<T: Send + 'static> Inlet<T> {
     }
 
     #[inline]
-    pub(in crate::ffi) fn recv_batch(
+    pub(in crate::ffi) fn handle_batch(
         &mut self,
         max: usize,
         show: impl FnMut(Seq, &T) + Copy + Unpin,
         wait: Wait<'_>,
     ) -> Outcome<usize> {
         if wait.is_plain() {
-            self.unpark().recv_batch_ref(max, show).map_err(closed)
-        } else if let Some(count) = attempt(wait, || self.unpark().try_recv_batch_ref(max, show))? {
+            self.unpark().handle_batch_ref(max, show).map_err(closed)
+        } else if let Some(count) = attempt(wait, || self.unpark().try_handle_batch_ref(max, show))?
+        {
             Ok(count)
         } else {
-            park(wait, self.receiver.recv_batch_ref_async(max, show), &mut self.is_parked)
+            park(wait, self.receiver.handle_batch_ref_async(max, show), &mut self.is_parked)
         }
     }
 
-    /// Makes all messages that were returned count as handled.
-    pub(in crate::ffi) fn declare_handled(&mut self) -> Outcome {
-        if self.is_stage {
-            // This leaves the waker of a parked receiver in place.
-            self.receiver.handled(Seq::MAX);
-        } else if !self.is_parked {
-            // This asks for more and gets nothing, since no message has the number 0. A parked receiver has asked
-            // already.
-            self.receiver.catch_up(Seq::ZERO, |_, _| {}).map_err(closed)?;
+    pub(in crate::ffi) fn recv_batch(
+        &mut self,
+        max: usize,
+        batch: &mut Vec<(Seq, T)>,
+        wait: Wait<'_>,
+    ) -> Outcome<usize> {
+        if wait.is_plain() {
+            self.unpark().recv_batch(max, batch).map_err(closed)
+        } else if let Some(count) = attempt(wait, || self.unpark().try_recv_batch(max, batch))? {
+            Ok(count)
+        } else {
+            park(wait, self.receiver.recv_batch_async(max, batch), &mut self.is_parked)
         }
-        Ok(())
+    }
+
+    /// Makes all messages that were returned count as handled. Leaves the waker of a parked receiver in place.
+    pub(in crate::ffi) fn declare_handled(&mut self) {
+        self.receiver.handled(Seq::MAX);
     }
 }
 

@@ -174,15 +174,15 @@ impl<T: Send + 'static> Writer<T> {
             let take = |seq, input| self.take(seq, &input);
             let taken = if waits {
                 // A reader can set a limit during the wait. So this takes only enough to tell a single message.
-                inputs.recv_batch(max.min(2), take).map_err(TryRecvError::from)
+                inputs.handle_batch(max.min(2), take).map_err(TryRecvError::from)
             } else if let Some(time) = refill.take() {
-                inputs.recv_batch_timeout(max, time, take).map_err(|error| match error {
+                inputs.handle_batch_timeout(max, time, take).map_err(|error| match error {
                     RecvTimeoutError::Timeout => TryRecvError::Empty,
                     RecvTimeoutError::Closed => TryRecvError::Closed,
                     RecvTimeoutError::Notice => TryRecvError::Notice,
                 })
             } else {
-                inputs.try_recv_batch(max, take)
+                inputs.try_handle_batch(max, take)
             };
             // The batch has looked for a second message, and the sender of this one may be waiting for the disk.
             let is_single = waits && max > 1 && taken == Ok(1);

@@ -13,7 +13,9 @@ use crate::Engine;
 use crate::cluster::{Config, Membership};
 use crate::node::Node;
 use crate::node::access::{Credentials, Entry, Keys, StateDir, default_folder};
-use crate::node::connect::{Host, accept, advertise, dial_members, join, join_neighbour};
+use crate::node::connect::{
+    Host, accept, advertise, dial_members, join, join_neighbour, release_publishers,
+};
 use crate::node::core::quic::{Configs, endpoint_config};
 use crate::node::core::{Core, Monitors, OwnAddress, Port, Tasks, Transport, keep_up};
 use crate::node::event::Feed;
@@ -21,6 +23,7 @@ use crate::node::gossip::Gossip;
 use crate::node::identity::{Contact, NodeId, is_name, random, random_name};
 use crate::node::peers::Peers;
 use crate::node::registry::Registry;
+use crate::node::start_up::StartUp;
 
 impl Builder {
     /// Starts the node. Its messages get their numbers from `engine`.
@@ -92,6 +95,7 @@ impl Builder {
             address,
             peers,
             gossip: Arc::new(gossip),
+            start_up: StartUp::new(),
             topics: Registry::default(),
             monitors: Monitors::default(),
             events,
@@ -104,6 +108,7 @@ impl Builder {
         }
         core.tasks.spawn(core.gossip.clone().run_timers());
         core.tasks.spawn(accept(core.clone()));
+        core.tasks.spawn(release_publishers(core.clone()));
         core.tasks.spawn(keep_up(core.clone(), self.cut_timeout, self.idle_timeout));
         core.tasks.spawn(dial_members(core.clone(), wishes));
         if let Some(host) = advertised.filter(Host::is_name) {

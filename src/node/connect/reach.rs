@@ -13,6 +13,7 @@ use crate::base::RetryPauses;
 use crate::node::core::Core;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
+use crate::node::start_up::START_UP_TIME;
 use crate::node::stats::NodeStats;
 use crate::sync::Waiting;
 
@@ -81,6 +82,30 @@ pub(in crate::node) fn wait_for_all(
         done.send(found.map_err(late).flatten()).ok();
     });
     Waiting::new(async move { result.await.unwrap_or(Err(Unreached::Ended)) })
+}
+
+/// Ends the [start-up](crate::node::start_up) when the subscriptions of all members have arrived.
+pub(in crate::node) async fn ask_for_subscriptions(core: Arc<Core>) {
+    let has_arrived = |peer: &Arc<Peer>, stats: &NodeStats| core.start_up.check(&peer.id, stats);
+    let mut pauses = RetryPauses::new(PAUSE_MIN, PAUSE_MAX);
+    loop {
+        // The members that answer are asked while a silent address is still dialled.
+        let is_joining = core.transport.has_first_dials();
+        if ask_all(&core, &has_arrived, &mut BTreeSet::new()).await && !is_joining {
+            return core.start_up.end();
+        }
+        tokio::select! {
+            biased;
+            () = core.transport.first_dials_ended(), if is_joining => pauses.reset(),
+            () = sleep(pauses.take()) => {}
+        }
+    }
+}
+
+/// Ends the wait of the publishers when its time is up.
+pub(in crate::node) async fn release_publishers(core: Arc<Core>) {
+    sleep(START_UP_TIME).await;
+    core.start_up.release();
 }
 
 /// One round. Returns whether it holds for all. `missing` has the nodes to blame if the time is up meanwhile.

@@ -1,4 +1,4 @@
-//! The end of a node, in order or at once.
+//! The end of a node, in order or at once. A drop ends it at once, after a short form of the steps 2 and 3.
 //!
 //! | step | in order | at once |
 //! |---|---|---|
@@ -10,19 +10,25 @@
 //! | 6 | the connections close, and then the socket | the same |
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 
 use super::{Core, GOODBYE, GRACE};
 use crate::node::registry::Stage;
 use crate::node::time::now;
+use crate::sync::Waiting;
 use crate::{Progress, Seq};
 
 /// The time for step 3 if step 1 has taken all that there was.
 const LAST_DELIVERY: Duration = Duration::from_millis(200);
 /// How long subscribers that stand still are awaited for messages of their own node. They keep those after the end.
 const PATIENCE: Duration = Duration::from_secs(1);
+
+/// How long the drop of a node waits for the other nodes in all. It also ends if they stand still for the patience.
+const REST_MAX: Duration = Duration::from_secs(5);
+/// How often it looks whether they do.
+const LOOK: Duration = Duration::from_millis(50);
 
 /// Begins to leave in order. The future does the rest, and returns whether nothing was lost.
 pub(in crate::node) fn leave(core: Arc<Core>, within: Duration) -> impl Future<Output = bool> {
@@ -46,7 +52,8 @@ pub(in crate::node) fn leave(core: Arc<Core>, within: Duration) -> impl Future<O
             timeout(rest(), finish_local_work(&core)).await.ok();
         }
 
-        let mut is_whole = deliver(&core, rest().max(LAST_DELIVERY)).await;
+        let mut is_whole = has_reached_all(&core, rest()).await;
+        is_whole &= deliver(&core, rest().max(LAST_DELIVERY)).await;
         is_whole &= core.monitors.report_within(rest().max(LAST_DELIVERY)).await;
         end_links(&core).await;
         core.gossip.leave().await;
@@ -65,6 +72,31 @@ pub(in crate::node) fn leave(core: Arc<Core>, within: Duration) -> impl Future<O
         }
         shut_down(&core).await;
         !core.topics.has_lost()
+    }
+}
+
+/// Closes the topics, and blocks while other nodes handle their messages. The node runs on another thread.
+pub(in crate::node) fn send_rest(core: &Core) {
+    let topics = core.topics.enter(Stage::Closed);
+    topics.iter().for_each(|topic| drop(topic.close()));
+    let rests: Vec<_> = topics.iter().map(|topic| topic.send_rest()).collect();
+    let mut sent = Waiting::new(async {
+        for rest in rests {
+            rest.await;
+        }
+    });
+
+    let count =
+        || topics.iter().flat_map(|it| it.stats().subscribers).map(|it| it.handled).sum::<u64>();
+    let began = Instant::now();
+    let (mut handled, mut moved_at) = (count(), began);
+    while sent.wait_timeout(LOOK).is_none()
+        && began.elapsed() < REST_MAX
+        && moved_at.elapsed() < PATIENCE
+    {
+        if std::mem::replace(&mut handled, count()) < handled {
+            moved_at = Instant::now();
+        }
     }
 }
 
@@ -87,6 +119,16 @@ pub(in crate::node) fn cut_off(core: &Core) {
     core.monitors.end();
     core.port.flush();
     core.port.close();
+}
+
+/// Whether no member is left whose subscribers a publisher may have missed at the node's start.
+async fn has_reached_all(core: &Core, within: Duration) -> bool {
+    let Core { start_up, id, .. } = core;
+    if start_up.has_sent_early() {
+        timeout(within.max(LAST_DELIVERY), start_up.released()).await.ok();
+    }
+    let peers = core.peers.all().into_iter().map(|peer| peer.id.clone());
+    !peers.chain(core.gossip.members()).any(|node| start_up.may_have_missed(&node, id))
 }
 
 /// Waits while subscribers work on messages of this node: that work may send to other nodes.

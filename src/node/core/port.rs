@@ -65,6 +65,12 @@ impl Port {
             && tokio::task::try_id().is_none()
     }
 
+    /// Whether the node's tasks surely stand still while this thread blocks.
+    pub(in crate::node) fn is_blocked_by_caller(&self) -> bool {
+        self.runtime.runtime_flavor() == RuntimeFlavor::CurrentThread
+            && Handle::try_current().is_ok_and(|current| current.id() == self.runtime.id())
+    }
+
     /// Runs the tasks of quinn once on this thread. So the connections send what they have.
     pub(super) fn flush(&self) {
         if Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed()) {

@@ -83,6 +83,10 @@ impl Transport {
         FirstDial { _counted: self.first_dials.subscribe() }
     }
 
+    pub(in crate::node) fn has_first_dials(&self) -> bool {
+        !self.first_dials.is_closed()
+    }
+
     /// Waits until each address to join has been dialled once.
     pub(crate) async fn first_dials_ended(&self) {
         self.first_dials.closed().await;

@@ -46,6 +46,25 @@ pub struct Undelivered<T> {
     pub seq: Option<Seq>,
 }
 
+/// Why [`Topic::flush`](super::Topic::flush) has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FlushError {
+    /// How many messages were undelivered since the last flush. A broadcast counts once for each subscriber.
+    pub undelivered: u64,
+}
+
+impl fmt::Display for FlushError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.undelivered {
+            1 => f.write_str("1 message is undelivered"),
+            count => write!(f, "{count} messages are undelivered"),
+        }
+    }
+}
+
+impl std::error::Error for FlushError {}
+
 /// Why a message is undelivered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -73,6 +92,12 @@ pub enum Undeliverable {
     GivenBack,
     /// The job has exceeded its [time limit](super::TopicOptions::job_timeout) too often. It may still run.
     TimedOut,
+    /// The job has come after a pool had [lingered](super::TopicOptions::linger) in vain. The other subscribers have it,
+    /// so do not send it again: they would get it twice, and the pool would miss it again.
+    NoWorker {
+        /// The pool's name.
+        pool: String,
+    },
 }
 
 impl Undeliverable {
@@ -96,6 +121,7 @@ impl fmt::Display for Undeliverable {
             Self::TooOld => f.write_str("the starting number is too old"),
             Self::GivenBack => f.write_str("the worker has given the job back"),
             Self::TimedOut => f.write_str("the job has exceeded its time limit"),
+            Self::NoWorker { pool } => write!(f, "the pool {pool:?} has no worker"),
         }
     }
 }
@@ -138,6 +164,7 @@ impl Undeliverable {
         }
         let cause = match self {
             Self::Ended(reason) => Cause::Ended(reason.code() - 1),
+            Self::NoWorker { .. } => unreachable!("only the publisher's own node is told that"),
             Self::TooLarge { len } => Cause::TooLarge(*len),
             Self::NotEncodable(error) => Cause::NotEncodable(shorten(error)),
             Self::NotDecodable(error) => Cause::NotDecodable(shorten(error)),

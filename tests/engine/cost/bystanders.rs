@@ -184,7 +184,7 @@ fn a_stage_behind_a_reserved_message_is_not_woken_by_other_channels() {
     let ((mut to_first, mut first), (mut tx, mut second)) = (engine.channel(), engine.channel());
     second.behind(&[first.progress()]).unwrap();
     to_first.send(0).unwrap();
-    assert_eq!(first.recv_batch(1, |_, _| ()), Ok(1));
+    assert_eq!(first.handle_batch(1, |_, _| ()), Ok(1));
     to_first.send(1).unwrap();
     parts::sweep(&engine);
     tx.send_stamped(7).unwrap();

@@ -24,7 +24,7 @@ fn a_repeated_empty_poll_runs_no_pass() {
     let passes = parts::passes(&engine);
     for _ in 0..POLLS {
         assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
-        assert_eq!(rx.try_recv_batch(9, |_, _| ()), Err(TryRecvError::Empty));
+        assert_eq!(rx.try_handle_batch(9, |_, _| ()), Err(TryRecvError::Empty));
         assert_eq!(member.try_recv_ref().err(), Some(TryRecvError::Empty));
         assert_eq!(merge.try_recv(), Err(TryRecvError::Empty));
     }
@@ -97,8 +97,8 @@ fn single_messages_need_no_pass_in_any_form() {
         |rx| rx.try_recv().unwrap().1,
         |rx| block_on(rx.recv_async()).unwrap().1,
         |rx| rx.recv_timeout(Duration::MAX).unwrap().1,
-        |rx| only_value(|take| rx.recv_batch(8, take).unwrap()),
-        |rx| only_value(|take| rx.try_recv_batch(8, take).unwrap()),
+        |rx| only_value(|take| rx.handle_batch(8, take).unwrap()),
+        |rx| only_value(|take| rx.try_handle_batch(8, take).unwrap()),
         |rx| *rx.try_recv_ref().unwrap(),
         |rx| message_of(rx.recv_event().unwrap()),
         |rx| message_of(rx.try_recv_event().unwrap()),

@@ -78,7 +78,7 @@ fn a_broadcaster_passes_fences_only_in_streams_that_may_be_short() {
         (0..3).for_each(|value| tx.send(value).unwrap());
         members
             .iter_mut()
-            .for_each(|member| assert_eq!(member.try_recv_batch(9, |_, _| ()), Ok(3)));
+            .for_each(|member| assert_eq!(member.try_handle_batch(9, |_, _| ()), Ok(3)));
         for value in 0..count {
             tx.send(value).unwrap();
             members.iter_mut().for_each(|member| assert_eq!(member.recv().unwrap().1, value));
@@ -101,7 +101,7 @@ fn lanes_that_have_streamed_ring_again_for_a_receiver_that_only_polls() {
     let mut senders = used_senders(&engine, &mut rx, 12);
     for value in 0..2_000 {
         senders.iter_mut().for_each(|tx| tx.send(value).unwrap());
-        assert_eq!(rx.try_recv_batch(12, |_, _| ()), Ok(12));
+        assert_eq!(rx.try_handle_batch(12, |_, _| ()), Ok(12));
     }
     assert!(!senders.iter().any(parts::passes_fences));
 

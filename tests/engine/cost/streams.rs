@@ -33,7 +33,7 @@ fn a_merge_stops_polling_the_groups_that_have_become_quiet() {
     for feed in &mut feeds {
         (0..5).for_each(|quote| feed.send(quote).unwrap());
         assert!(parts::is_streaming(feed));
-        assert_eq!(merge.try_recv_batch(9, |_, _| ()), Ok(5));
+        assert_eq!(merge.try_handle_batch(9, |_, _| ()), Ok(5));
     }
     (0..2_000).for_each(|_| _ = merge.try_recv().unwrap_err());
     assert!(feeds.iter().filter(|feed| parts::is_streaming(feed)).count() <= 3);

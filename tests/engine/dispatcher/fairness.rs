@@ -142,7 +142,7 @@ const WAYS: [fn(&mut Receiver<u64>) -> u64; 4] = [
     |rx| rx.recv_timeout(std::time::Duration::MAX).unwrap().1,
     |rx| {
         let mut got = None;
-        assert_eq!(rx.recv_batch(1, |_, value| got = Some(value)), Ok(1));
+        assert_eq!(rx.handle_batch(1, |_, value| got = Some(value)), Ok(1));
         got.unwrap()
     },
     |rx| loop {

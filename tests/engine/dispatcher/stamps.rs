@@ -234,7 +234,8 @@ fn a_merge_publishes_the_progress_of_inputs_that_take_turns() {
         (0..100).for_each(|nth| check(nth, merge.try_recv().unwrap()));
         for first in (100..200).step_by(20) {
             let mut nth = first..;
-            let taken = merge.recv_batch(20, |seq, value| check(nth.next().unwrap(), (seq, value)));
+            let taken =
+                merge.handle_batch(20, |seq, value| check(nth.next().unwrap(), (seq, value)));
             assert_eq!((taken, handled()), (Ok(20), told[first + 19].0));
         }
     }
@@ -260,7 +261,9 @@ fn stamps_keep_their_order_among_other_events() {
             let tx = &mut senders[random.usize(..3)];
             let rx = if random.bool() { &mut near } else { &mut far };
             match random.u32(..rarity) {
-                0 => _ = rx.try_recv_batch(random.usize(1..99), |seq, it| received.push((seq, it))),
+                0 => {
+                    _ = rx.try_handle_batch(random.usize(1..99), |seq, it| received.push((seq, it)))
+                }
                 1 => _ = engine.pass(),
                 2 => _ = engine.marker().mark().unwrap(),
                 3 => tx.send(None).unwrap(),

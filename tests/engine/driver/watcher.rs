@@ -139,7 +139,7 @@ fn a_waiting_stage_wakes_for_its_message_after_other_traffic() {
         if !is_blocked {
             all.send(7).unwrap();
         }
-        assert_eq!(first.recv_batch(1, |_, _| ()), Ok(1));
+        assert_eq!(first.handle_batch(1, |_, _| ()), Ok(1));
         assert!(wakes.count() > before);
         assert_eq!(block_on(receiving).unwrap().1, 7);
     }
@@ -152,7 +152,7 @@ fn a_stage_behind_a_reserved_message_wakes_after_other_traffic() {
     let ((mut to_first, mut first), (mut tx, mut second)) = (engine.channel(), engine.channel());
     second.behind(&[first.progress()]).unwrap();
     to_first.send(0).unwrap();
-    assert_eq!(first.recv_batch(1, |_, _| ()), Ok(1));
+    assert_eq!(first.handle_batch(1, |_, _| ()), Ok(1));
     to_first.send(1).unwrap();
     parts::sweep(&engine);
     tx.send_stamped(7).unwrap();
@@ -161,7 +161,7 @@ fn a_stage_behind_a_reserved_message_wakes_after_other_traffic() {
 
     let before = wakes.count();
     Traffic::new(&engine).run();
-    assert_eq!(first.recv_batch(1, |_, _| ()), Ok(1));
+    assert_eq!(first.handle_batch(1, |_, _| ()), Ok(1));
     assert!(wakes.count() > before);
     assert_eq!(block_on(receiving).unwrap().1, 7);
 }

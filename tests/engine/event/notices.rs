@@ -36,13 +36,13 @@ fn nothing_passes_over_a_notice() {
         |rx| rx.recv() == Err(RecvError::Notice),
         |rx| rx.try_recv() == Err(TryRecvError::Notice),
         |rx| rx.recv_timeout(Duration::from_secs(60)) == Err(RecvTimeoutError::Notice),
-        |rx| rx.recv_batch(9, |_, _| panic!("a message")) == Err(RecvError::Notice),
-        |rx| rx.try_recv_batch(9, |_, _| panic!("a message")) == Err(TryRecvError::Notice),
+        |rx| rx.handle_batch(9, |_, _| panic!("a message")) == Err(RecvError::Notice),
+        |rx| rx.try_handle_batch(9, |_, _| panic!("a message")) == Err(TryRecvError::Notice),
         |rx| rx.messages().next().is_none(),
         |rx| rx.recv_ref().is_err_and(|error| error == RecvError::Notice),
-        |rx| rx.recv_batch_ref(9, |_, _| panic!("a message")) == Err(RecvError::Notice),
+        |rx| rx.handle_batch_ref(9, |_, _| panic!("a message")) == Err(RecvError::Notice),
         |rx| block_on(rx.recv_async()) == Err(RecvError::Notice),
-        |rx| block_on(rx.recv_batch_async(9, |_, _| ())) == Err(RecvError::Notice),
+        |rx| block_on(rx.handle_batch_async(9, |_, _| ())) == Err(RecvError::Notice),
         |rx| rx.catch_up(seq(1 << 40), |_, _| panic!("a message")) == Err(RecvError::Notice),
     ];
     for engine in engines() {
@@ -388,7 +388,7 @@ fn a_merge_returns_notices() {
     assert_eq!(merge.try_recv().unwrap(), (seq(1), 1));
     assert_eq!(merge.try_recv(), Err(TryRecvError::Notice));
     assert_eq!(merge.recv(), Err(RecvError::Notice));
-    assert_eq!(merge.try_recv_batch(9, |_, _| panic!("a message")), Err(TryRecvError::Notice));
+    assert_eq!(merge.try_handle_batch(9, |_, _| panic!("a message")), Err(TryRecvError::Notice));
     assert_eq!(block_on(merge.recv_async()), Err(RecvError::Notice));
     for number in 2..=4 {
         assert_eq!(said(merge.try_recv_event().unwrap()), (number, number));

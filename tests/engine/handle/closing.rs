@@ -120,8 +120,8 @@ fn a_closed_receiver_still_yields_what_was_sent() {
                 closed = match way {
                     0 => rx.recv().map(|(seq, value)| take(seq, value)).is_err(),
                     1 => rx.try_recv().map(|(seq, value)| take(seq, value)).is_err(),
-                    2 => rx.recv_batch(3, &mut take).is_err(),
-                    _ => rx.try_recv_batch(3, &mut take).is_err(),
+                    2 => rx.handle_batch(3, &mut take).is_err(),
+                    _ => rx.try_handle_batch(3, &mut take).is_err(),
                 };
             }
             assert!(rx.is_closed() && rx.is_empty());
@@ -209,7 +209,7 @@ fn one_last_clock_and_then_closed_for_ever() {
             assert_eq!(rx.recv_event(), Err(RecvError::Closed), "moves before: {moves_before}");
             assert_eq!(rx.try_recv_event(), Err(TryRecvError::Closed));
             assert_eq!(rx.try_recv(), Err(TryRecvError::Closed));
-            assert_eq!(rx.try_recv_batch(1, |_, _| ()), Err(TryRecvError::Closed));
+            assert_eq!(rx.try_handle_batch(1, |_, _| ()), Err(TryRecvError::Closed));
         }
     }
 }

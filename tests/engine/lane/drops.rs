@@ -55,7 +55,7 @@ impl<T: Send + 'static> Ends<T> {
         if matches!(stage, Stage::SomeReceived) {
             drop(a.try_recv());
             drop(a.try_recv());
-            assert!(b.try_recv_batch(2, |_, value| drop(value)).unwrap_or(1) <= 2);
+            assert!(b.try_handle_batch(2, |_, value| drop(value)).unwrap_or(1) <= 2);
         }
         Self {
             engine: Some(engine),
@@ -211,17 +211,17 @@ fn a_batch_continues_after_the_message_whose_callback_panicked() {
     engine.pass();
     let mut got = Vec::new();
     let batch = catch_unwind(AssertUnwindSafe(|| {
-        rx.recv_batch(8, |_, value| {
+        rx.handle_batch(8, |_, value| {
             assert!(value.id != 1, "the callback's");
             got.push(value.id);
         })
     }));
     assert!(batch.is_err());
     let batch =
-        catch_unwind(AssertUnwindSafe(|| rx.recv_batch(8, |_, value| got.push({ value }.id))));
+        catch_unwind(AssertUnwindSafe(|| rx.handle_batch(8, |_, value| got.push({ value }.id))));
     assert!(batch.is_err(), "the fragile value was dropped by the callback");
     assert_eq!((0..8).map(|id| ledger.drops(id)).sum::<u32>(), 5);
-    assert_eq!(rx.recv_batch(8, |_, value| got.push(value.id)).unwrap(), 3);
+    assert_eq!(rx.handle_batch(8, |_, value| got.push(value.id)).unwrap(), 3);
     assert_eq!(got, [0, 2, 3, 4, 5, 6, 7]);
     for _ in 0..8 {
         tx.try_send(ledger.parcel()).unwrap();

@@ -21,8 +21,8 @@ type Form = fn(Receiver<u64>, &mut dyn FnMut(u64));
 const FORMS: [Form; 8] = [
     |mut rx, take| rx.messages().for_each(|(_, it)| take(it)),
     |mut rx, take| while rx.recv_ref().map(|it| take(*it)).is_ok() {},
-    |mut rx, take| while rx.recv_batch(9, |_, it| take(it)).is_ok_and(|count| count > 0) {},
-    |mut rx, take| while rx.recv_batch_ref(9, |_, it| take(*it)).is_ok_and(|count| count > 0) {},
+    |mut rx, take| while rx.handle_batch(9, |_, it| take(it)).is_ok_and(|count| count > 0) {},
+    |mut rx, take| while rx.handle_batch_ref(9, |_, it| take(*it)).is_ok_and(|count| count > 0) {},
     |rx, take| rx.map(|it| it).messages().for_each(|(_, it)| take(it)),
     |rx, take| rx.into_shared().messages().for_each(|(_, it)| take(it)),
     |mut rx, take| while block_on(rx.recv_async()).map(|(_, it)| take(it)).is_ok() {},

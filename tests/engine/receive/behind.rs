@@ -30,7 +30,7 @@ fn a_receiver_behind_another_gets_nothing_too_early() {
         assert_eq!(rx.recv_timeout(SOON), Err(RecvTimeoutError::Timeout));
         assert_eq!(rx.try_recv_event(), Err(TryRecvError::Empty));
         assert_eq!(rx.recv_event_timeout(SOON), Err(RecvTimeoutError::Timeout));
-        assert_eq!(rx.try_recv_batch(9, |_, _| panic!("too early")), Err(TryRecvError::Empty));
+        assert_eq!(rx.try_handle_batch(9, |_, _| panic!("too early")), Err(TryRecvError::Empty));
         assert_eq!(rx.len(), 2);
     };
     tells_nothing(&mut rx);
@@ -39,7 +39,7 @@ fn a_receiver_behind_another_gets_nothing_too_early() {
     tx.send(4).unwrap();
     engine.run_until_idle();
     assert_eq!(first.try_recv(), Ok((seq(4), 4)));
-    assert_eq!(rx.try_recv_batch(9, |_, _| {}), Ok(2), "4 is still in hand");
+    assert_eq!(rx.try_handle_batch(9, |_, _| {}), Ok(2), "4 is still in hand");
     assert_eq!(rx.try_recv_event(), Err(TryRecvError::Empty), "4 is no news yet");
     assert_eq!(first.try_recv(), Err(TryRecvError::Empty));
     assert_eq!(rx.try_recv_event(), Ok(Event::Clock(seq(4))));
@@ -73,26 +73,26 @@ fn a_batch_stops_at_the_bound() {
     }
     engine.run_until_idle();
     let nothing = Err(TryRecvError::Empty);
-    assert_eq!(rx.try_recv_batch(9, |_, _| {}), nothing);
+    assert_eq!(rx.try_handle_batch(9, |_, _| {}), nothing);
     assert_eq!(first.try_recv(), Ok((seq(1), 0)));
-    assert_eq!(rx.try_recv_batch(9, |_, _| {}), nothing, "1 is in hand");
-    assert_eq!(first.try_recv_batch(1, |_, _| {}), Ok(1));
-    assert_eq!(rx.try_recv_batch(9, |_, _| {}), Ok(2), "all up to 4 is handled");
-    assert_eq!(rx.try_recv_batch(9, |_, _| {}), nothing);
+    assert_eq!(rx.try_handle_batch(9, |_, _| {}), nothing, "1 is in hand");
+    assert_eq!(first.try_handle_batch(1, |_, _| {}), Ok(1));
+    assert_eq!(rx.try_handle_batch(9, |_, _| {}), Ok(2), "all up to 4 is handled");
+    assert_eq!(rx.try_handle_batch(9, |_, _| {}), nothing);
     assert_eq!(first.try_recv(), Ok((seq(7), 2)));
-    assert_eq!(rx.try_recv_batch(9, |_, _| {}), Ok(2), "6 is before 7");
+    assert_eq!(rx.try_handle_batch(9, |_, _| {}), Ok(2), "6 is before 7");
     assert_eq!(first.try_recv(), Err(TryRecvError::Empty));
-    assert_eq!(rx.try_recv_batch(9, |_, _| {}), Ok(2));
+    assert_eq!(rx.try_handle_batch(9, |_, _| {}), Ok(2));
     // A plain run.
     let mut plain = engine.sender(&rx.address()).unwrap();
     tx.send(0).unwrap();
     engine.run_until_idle();
     plain.send_batch(0..4).unwrap();
     engine.run_until_idle();
-    assert_eq!(rx.try_recv_batch(9, |_, _| {}), nothing);
+    assert_eq!(rx.try_handle_batch(9, |_, _| {}), nothing);
     drop(first);
-    assert_eq!(rx.try_recv_batch(3, |_, _| {}), Ok(3));
-    assert_eq!(rx.try_recv_batch(9, |_, _| {}), Ok(1));
+    assert_eq!(rx.try_handle_batch(3, |_, _| {}), Ok(3));
+    assert_eq!(rx.try_handle_batch(9, |_, _| {}), Ok(1));
 }
 
 /// Goal: an impossible dependency is refused. Method: on itself, alone and in a set; on a receiver of another engine.
@@ -166,7 +166,7 @@ fn diamond(count: u64, receive: Receive) {
 fn a_diamond_keeps_its_order() {
     to_the_end(|| {
         diamond(5000, |rx, f| rx.recv().map(|(seq, value)| f(seq, value)).is_ok());
-        diamond(5000, |rx, f| rx.recv_batch(64, f).is_ok());
+        diamond(5000, |rx, f| rx.handle_batch(64, f).is_ok());
         diamond(5000, |rx, f| match rx.recv_event() {
             Ok(Event::Message(seq, value)) => {
                 f(seq, value);
@@ -235,11 +235,11 @@ fn a_batch_in_place_stays_behind_and_publishes_each_message() {
     let progress = second.progress();
     group.broadcaster().send_batch(1..=9).unwrap();
 
-    assert_eq!(first.try_recv_batch_ref(4, |_, _| ()), Ok(4));
+    assert_eq!(first.try_handle_batch_ref(4, |_, _| ()), Ok(4));
     let mut seen = Vec::new();
     let look = |at: Seq, &value: &u64| seen.push((at.get(), value, progress.now().get()));
-    assert_eq!(second.try_recv_batch_ref(9, look), Ok(4));
+    assert_eq!(second.try_handle_batch_ref(9, look), Ok(4));
     assert_eq!(seen, [(1, 1, 0), (2, 2, 1), (3, 3, 2), (4, 4, 3)]);
     assert_eq!(progress.now(), seq(4));
-    assert_eq!(second.try_recv_batch_ref(9, |_, _| ()), Err(TryRecvError::Empty));
+    assert_eq!(second.try_handle_batch_ref(9, |_, _| ()), Err(TryRecvError::Empty));
 }

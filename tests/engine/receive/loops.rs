@@ -36,15 +36,15 @@ fn only_a_loop_that_borrows_its_receiver_stops_at_a_notice() {
 #[test]
 fn a_timed_batch_ends_with_its_time_a_notice_or_the_receiver() {
     let (_tx, mut rx) = Engine::new().channel::<u64>();
-    assert_eq!(rx.recv_batch_timeout(9, MOMENT, |_, _| ()), Err(RecvTimeoutError::Timeout));
-    assert_eq!(rx.recv_batch_timeout(0, Duration::MAX, |_, _| ()), Ok(0));
+    assert_eq!(rx.handle_batch_timeout(9, MOMENT, |_, _| ()), Err(RecvTimeoutError::Timeout));
+    assert_eq!(rx.handle_batch_timeout(0, Duration::MAX, |_, _| ()), Ok(0));
 
     let mut merge = Merge::from(with_notice());
-    let batches = [(); 2].map(|()| merge.recv_batch_timeout(9, Duration::MAX, |_, _| ()));
+    let batches = [(); 2].map(|()| merge.handle_batch_timeout(9, Duration::MAX, |_, _| ()));
     assert_eq!(batches, [Ok(1), Err(RecvTimeoutError::Notice)]);
 
     let shared = with_notice().into_shared();
-    let batches = [(); 2].map(|()| shared.recv_batch_timeout(9, Duration::MAX, |_, _| ()));
+    let batches = [(); 2].map(|()| shared.handle_batch_timeout(9, Duration::MAX, |_, _| ()));
     assert_eq!(batches, [Ok(2), Err(RecvTimeoutError::Closed)]);
 }
 
@@ -52,24 +52,24 @@ fn a_timed_batch_ends_with_its_time_a_notice_or_the_receiver() {
 fn a_shared_batch_loses_nothing_by_a_cancel_or_a_panic() {
     let (mut tx, rx) = Engine::new().channel();
     let jobs = rx.into_shared();
-    let mut cancelled = Box::pin(jobs.recv_batch_async(9, |_, _| unreachable!()));
+    let mut cancelled = Box::pin(jobs.handle_batch_async(9, |_, _| unreachable!()));
     poll_until_asleep(&mut cancelled, &counter().0);
     tx.send_batch(1..=5).unwrap();
     drop(cancelled);
 
-    let panics = || jobs.recv_batch(9, |_, job| assert_ne!(job, 2, "a closure that panics"));
+    let panics = || jobs.handle_batch(9, |_, job| assert_ne!(job, 2, "a closure that panics"));
     assert!(catch_unwind(AssertUnwindSafe(panics)).is_err());
     let mut rest = Vec::new();
-    assert_eq!(jobs.try_recv_batch(2, |_, job| rest.push(job)), Ok(2));
-    assert_eq!(block_on(jobs.recv_batch_async(2, |_, job| rest.push(job))), Ok(1));
-    assert_eq!((rest, jobs.recv_batch(0, |_, _| ())), (vec![3, 4, 5], Ok(0)));
+    assert_eq!(jobs.try_handle_batch(2, |_, job| rest.push(job)), Ok(2));
+    assert_eq!(block_on(jobs.handle_batch_async(2, |_, job| rest.push(job))), Ok(1));
+    assert_eq!((rest, jobs.handle_batch(0, |_, _| ())), (vec![3, 4, 5], Ok(0)));
 }
 
 #[test]
 fn a_shared_batch_takes_no_message_from_a_call_that_waits() {
     let (mut tx, rx) = Engine::new().channel();
     let (jobs, (waker, _)) = (rx.into_shared(), counter());
-    let (mut batch, mut single) = (pin!(jobs.recv_batch_async(9, |_, _| ())), jobs.recv_async());
+    let (mut batch, mut single) = (pin!(jobs.handle_batch_async(9, |_, _| ())), jobs.recv_async());
     poll_until_asleep(&mut batch, &waker);
     poll_until_asleep(&mut single, &waker);
     tx.send_batch(1..=3).unwrap();

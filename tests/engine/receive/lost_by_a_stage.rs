@@ -128,7 +128,7 @@ fn a_stage_ends_before_a_clone_that_panics() {
     for in_a_batch in [false, true] {
         let Service { mut journal, behind, .. } = service(true);
         let receive = || match in_a_batch {
-            true => journal.recv_batch(9, |_, _| ()).map(drop),
+            true => journal.handle_batch(9, |_, _| ()).map(drop),
             false => journal.recv().map(drop),
         };
         assert!(catch_unwind(AssertUnwindSafe(receive)).is_err());

@@ -39,7 +39,7 @@ fn messages_come_in_the_order_of_their_numbers() {
         |all| message(all.recv_event_timeout(SOON).ok()?),
         |all| {
             let mut text = None;
-            all.recv_batch(1, |_, value| text = Some(value)).ok()?;
+            all.handle_batch(1, |_, value| text = Some(value)).ok()?;
             text
         },
     ];
@@ -84,16 +84,16 @@ fn batches_take_what_is_there() {
     let engine = by_hand();
     let (mut senders, receivers): (Vec<_>, Vec<_>) = (0..3).map(|_| engine.channel()).unzip();
     let mut all = Merge::new(receivers).unwrap();
-    assert_eq!(all.try_recv_batch(9, |_, _| {}), Err(TryRecvError::Empty));
-    assert_eq!(all.recv_batch(0, |_, _| {}), Ok(0));
-    assert_eq!(all.try_recv_batch(0, |_, _| {}), Ok(0));
+    assert_eq!(all.try_handle_batch(9, |_, _| {}), Err(TryRecvError::Empty));
+    assert_eq!(all.handle_batch(0, |_, _| {}), Ok(0));
+    assert_eq!(all.try_handle_batch(0, |_, _| {}), Ok(0));
     for tx in &mut senders {
         tx.send_batch(0..4).unwrap();
         engine.run_until_idle();
     }
     let mut numbers = Vec::new();
-    assert_eq!(all.recv_batch(6, |seq, value| numbers.push((seq.get(), value))), Ok(6));
-    assert_eq!(all.try_recv_batch(99, |seq, value| numbers.push((seq.get(), value))), Ok(6));
+    assert_eq!(all.handle_batch(6, |seq, value| numbers.push((seq.get(), value))), Ok(6));
+    assert_eq!(all.try_handle_batch(99, |seq, value| numbers.push((seq.get(), value))), Ok(6));
     let expected: Vec<_> = (1..=12).map(|number| (number, (number - 1) % 4)).collect();
     assert_eq!(numbers, expected);
 }
@@ -257,9 +257,10 @@ fn the_promises_hold_for_a_merge_under_load() {
                 0 => letters = listen_by(|| all.recv_event().ok()),
                 1 => letters.extend(all.messages().map(|(seq, letter)| (seq.get(), letter))),
                 2 => {
-                    while all.recv_batch(7, |seq, letter| letters.push((seq.get(), letter))).is_ok()
-                    {
-                    }
+                    while all
+                        .handle_batch(7, |seq, letter| letters.push((seq.get(), letter)))
+                        .is_ok()
+                    {}
                 }
                 _ => loop {
                     match all.try_recv() {
@@ -293,7 +294,7 @@ fn a_thousand_receivers_are_one_stream() {
         let kicks = parts::pass_requests(&engine);
         let reads = thread::spawn(move || {
             let (mut count, mut told) = (0, Seq::ZERO);
-            while let Ok(more) = all.recv_batch(100, |seq, _| {
+            while let Ok(more) = all.handle_batch(100, |seq, _| {
                 assert!(seq > told);
                 told = seq;
             }) {
@@ -348,7 +349,7 @@ fn ties_hold_in_a_merge() {
     assert_eq!(all.try_recv(), Ok((seq(2), 2)));
     // 4 waits, too: it must not overtake 3.
     assert_eq!(all.try_recv(), Err(TryRecvError::Empty));
-    assert_eq!(all.try_recv_batch(9, |_, _| {}), Err(TryRecvError::Empty));
+    assert_eq!(all.try_handle_batch(9, |_, _| {}), Err(TryRecvError::Empty));
     assert_eq!(all.try_recv_event(), Err(TryRecvError::Empty));
     assert_eq!(all.recv_event_timeout(SOON), Err(RecvTimeoutError::Timeout));
     assert_eq!(progress.now(), seq(2), "3 is next");
@@ -446,7 +447,7 @@ fn a_panic_costs_one_message() {
     assert_eq!(all.recv(), Ok((seq(2), 10)));
     quiet(&mut || assert!(all.recv().is_ok()));
     quiet(&mut || {
-        all.recv_batch(9, |_, value| assert_ne!(value, 20)).ok();
+        all.handle_batch(9, |_, value| assert_ne!(value, 20)).ok();
     });
     assert_eq!(all.recv(), Ok((seq(5), 3)));
     assert_eq!(all.recv(), Ok((seq(6), 30)));

@@ -65,10 +65,10 @@ fn in_a_batch_each_message_is_handled_when_the_closure_returns() {
     let progress = rx.progress();
     tx.send_batch(1..=5).unwrap();
     let mut seen = Vec::new();
-    assert_eq!(rx.recv_batch(3, |seq, _| seen.push((seq, progress.now()))), Ok(3));
+    assert_eq!(rx.handle_batch(3, |seq, _| seen.push((seq, progress.now()))), Ok(3));
     assert_eq!(seen, [(seq(1), seq(0)), (seq(2), seq(1)), (seq(3), seq(2))]);
     assert_eq!(progress.now(), seq(3), "the batch has ended");
-    assert_eq!(rx.try_recv_batch(9, |_, _| {}), Ok(2));
+    assert_eq!(rx.try_handle_batch(9, |_, _| {}), Ok(2));
     assert_eq!(progress.now(), seq(5));
 }
 
@@ -123,7 +123,7 @@ fn the_overflow_queue_is_delivered() {
     drop(out);
     engine.run_until_idle();
     assert_eq!(read(&mut rx), [4, 5, 7, 9]);
-    assert_eq!(other.try_recv_batch(9, |_, _| {}), Ok(3));
+    assert_eq!(other.try_handle_batch(9, |_, _| {}), Ok(3));
 }
 
 /// Goal: the last message of a run with gaps counts as received: while its receiver handles it, the progress is not at
@@ -145,7 +145,7 @@ fn the_last_message_of_a_run_with_gaps_is_delivered() {
     }
     assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
     assert_eq!(progress.now(), seq(6));
-    assert_eq!(other.try_recv_batch(9, |_, _| {}), Ok(3));
+    assert_eq!(other.try_handle_batch(9, |_, _| {}), Ok(3));
 }
 
 /// Goal: progress never falls, though a receiver at the clock gets another message.
@@ -259,7 +259,7 @@ fn progress_shows_what_was_done() {
         let receives = thread::spawn({
             let handled = handled.clone();
             move || {
-                while rx.recv_batch(7, |seq, _| handled.store(seq.get(), SeqCst)).is_ok() {}
+                while rx.handle_batch(7, |seq, _| handled.store(seq.get(), SeqCst)).is_ok() {}
             }
         });
         let sends = thread::spawn(move || (0..COUNT).for_each(|n| tx.send(n).unwrap()));

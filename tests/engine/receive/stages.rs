@@ -39,7 +39,7 @@ fn a_batch_counts_after_its_sync() {
                 let synced = synced.clone();
                 move || {
                     let mut last = Seq::ZERO;
-                    while journal.recv_batch(1024, |seq, _| last = seq).is_ok() {
+                    while journal.handle_batch(1024, |seq, _| last = seq).is_ok() {
                         thread::yield_now();
                         synced.store(last.get(), SeqCst);
                         journal.handled(last);
@@ -337,7 +337,7 @@ fn an_idle_receiver_hears_of_an_early_end_when_the_others_have_come_as_far() {
     let ((waker, wakes), mut receiving) = (counter(), rx.recv_async());
     poll_until_asleep(&mut receiving, &waker);
     let before = wakes.count();
-    assert_eq!(other.recv_batch(1, |_, _| ()), Ok(1));
+    assert_eq!(other.handle_batch(1, |_, _| ()), Ok(1));
     assert!(wakes.count() > before);
     assert_eq!(block_on(receiving), Err(RecvError::Notice));
 }

@@ -48,7 +48,7 @@ fn what_was_sent_is_found() {
                     tx.send(n).unwrap();
                     assert_eq!(rx.try_recv().unwrap().1, n);
                     tx.send(n).unwrap();
-                    assert_eq!(rx.try_recv_batch(9, |_, _| {}), Ok(1));
+                    assert_eq!(rx.try_handle_batch(9, |_, _| {}), Ok(1));
                     tx.send(n).unwrap();
                     assert!(rx.try_recv_ref().is_ok());
                     let to: &mut Sender<_> = if n % 2 == 0 { &mut left } else { &mut right };
@@ -140,15 +140,15 @@ fn a_batch_has_what_was_sent() {
             for _ in 0..20 {
                 let mut send = || (0..10).for_each(|n| tx.send(n).unwrap());
                 send();
-                assert_eq!(rx.recv_batch(9, |_, _| {}), Ok(9));
-                assert_eq!(rx.try_recv_batch(9, |_, _| {}), Ok(1));
+                assert_eq!(rx.handle_batch(9, |_, _| {}), Ok(9));
+                assert_eq!(rx.try_handle_batch(9, |_, _| {}), Ok(1));
                 send();
-                assert_eq!(rx.recv_batch_ref(99, |_, _| {}), Ok(10));
+                assert_eq!(rx.handle_batch_ref(99, |_, _| {}), Ok(10));
                 send();
-                assert_eq!(rx.try_recv_batch_ref(9, |_, _| {}), Ok(9));
-                assert_eq!(block_on(rx.recv_batch_async(9, |_, _| {})), Ok(1));
+                assert_eq!(rx.try_handle_batch_ref(9, |_, _| {}), Ok(9));
+                assert_eq!(block_on(rx.handle_batch_async(9, |_, _| {})), Ok(1));
                 (0..10).for_each(|n| left.send(n).unwrap());
-                assert_eq!(merge.recv_batch(99, |_, _| {}), Ok(10));
+                assert_eq!(merge.handle_batch(99, |_, _| {}), Ok(10));
             }
         });
     }

@@ -345,7 +345,7 @@ fn a_batch_that_waits_behind_an_abandoned_next_gets_the_messages_in_order() {
     let (mut tx, rx) = Engine::new().channel::<u64>();
     let (mut rx, mut jobs) = (rx.into_shared(), Vec::new());
     assert_eq!(now_or_never(&mut rx.next()), None);
-    let mut batch = Box::pin(rx.recv_batch_async(10, |_, job| jobs.push(job)));
+    let mut batch = Box::pin(rx.handle_batch_async(10, |_, job| jobs.push(job)));
     assert_eq!(now_or_never(&mut batch), None);
     tx.send_batch([1, 2, 3]).unwrap();
     assert_eq!(block_on(batch), Ok(3));

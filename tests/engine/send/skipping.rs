@@ -100,7 +100,7 @@ fn only_the_message_that_is_being_read_makes_a_broadcaster_wait() {
         let free_slots = std::iter::from_fn(|| feed.try_send(0).ok()).count();
         lent.push((*quote, free_slots));
     };
-    assert_eq!(chart.try_recv_batch_ref(4, lend), Ok(4));
+    assert_eq!(chart.try_handle_batch_ref(4, lend), Ok(4));
     assert_eq!(lent, [(1, 0), (2, 1), (3, 1), (4, 1)]);
     // The sends that failed have cost the member nothing.
     assert_eq!((chart.try_recv().unwrap().1, chart.missed()), (5, 0));
@@ -177,7 +177,7 @@ fn each_value_is_dropped_once_and_a_close_waits_for_no_lost_one() {
     let quotes = engine.group();
     let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
     (0..21).for_each(|_| assert!(feed.try_send(Arc::new(drops.value())).is_ok()));
-    assert_eq!(chart.try_recv_batch(9, |_, _| ()), Ok(3));
+    assert_eq!(chart.try_handle_batch(9, |_, _| ()), Ok(3));
     assert!(engine.close(Duration::ZERO).is_clean());
     drop((chart, feed, quotes, engine));
     assert_eq!(drops.count(), 21);
@@ -254,7 +254,7 @@ fn a_batch_wakes_the_broadcaster_before_its_closure_runs() {
     let mut sending = feed.send_async(Slow(barrier.clone()));
     let mut in_closure = 0;
     let before = thread::scope(|scope| {
-        let reader = scope.spawn(|| chart.recv_batch(1, |_, _| in_closure = wakes.count()));
+        let reader = scope.spawn(|| chart.handle_batch(1, |_, _| in_closure = wakes.count()));
         barrier.wait();
         poll_until_asleep(&mut sending, &waker);
         let before = wakes.count();

@@ -30,8 +30,8 @@ fn a_batch_has_the_plain_message_behind_a_stamped_one() {
         (0..=round % 20).for_each(|value| _ = tx.send_stamped(value).unwrap());
         tx.send(0).unwrap();
         let taken = match round % 3 {
-            0 => rx.try_recv_batch(99, |_, _| ()).unwrap(),
-            _ => rx.recv_batch(99, |_, _| ()).unwrap(),
+            0 => rx.try_handle_batch(99, |_, _| ()).unwrap(),
+            _ => rx.handle_batch(99, |_, _| ()).unwrap(),
         };
         assert_eq!(taken as u64, round % 20 + 2);
     }

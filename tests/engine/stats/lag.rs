@@ -125,7 +125,7 @@ fn an_idle_receiver_has_no_lag() {
         assert!(rx.try_recv().is_err());
         assert_eq!(of(&engine, &rx).lag_time, Some(Duration::ZERO));
     }
-    assert_eq!(elsewhere.try_recv_batch(9, |_, _| ()).unwrap(), 6);
+    assert_eq!(elsewhere.try_handle_batch(9, |_, _| ()).unwrap(), 6);
 }
 
 /// Goal: the lag is the same for masked runs of an outbox, by reference, in batches, of a group and in a merge. Method:
@@ -160,7 +160,7 @@ fn each_way_of_receiving_counts() {
         assert!(first.try_recv().is_ok());
         assert_began(&engine, second, before, after);
         let mut within = 0;
-        let taken = second.try_recv_batch(4, |_, _| {
+        let taken = second.try_handle_batch(4, |_, _| {
             let stats = engine.stats();
             within += usize::from(stats.receivers[1].lag_time > Some(Duration::ZERO));
         });
@@ -176,7 +176,7 @@ fn each_way_of_receiving_counts() {
     let least = after.elapsed();
     let lag = engine.stats().receivers[0].lag_time.unwrap();
     assert!(lag >= least && lag <= before.elapsed() * 9 / 8);
-    assert_eq!(all.try_recv_batch(99, |_, _| ()), Ok(8));
+    assert_eq!(all.try_handle_batch(99, |_, _| ()), Ok(8));
     assert!(all.try_recv().is_err());
     let stats = engine.stats();
     assert_eq!(stats.receivers[0].id, address.id());

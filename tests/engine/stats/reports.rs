@@ -35,7 +35,7 @@ fn a_message_is_counted_where_it_stands() {
     tx.send(3).unwrap();
     assert_eq!(figures(&engine.stats(), 0), (1, 3, 2));
     engine.run_until_idle();
-    assert_eq!(rx.try_recv_batch(9, |_, _| ()), Ok(3));
+    assert_eq!(rx.try_handle_batch(9, |_, _| ()), Ok(3));
     assert_eq!(figures(&engine.stats(), 0), (4, 0, 0));
     let stats = engine.stats();
     let [LaneStats { sent, depth, capacity, stalls, outbox, held_up, .. }] =

@@ -51,7 +51,7 @@ pub(crate) fn read(place: usize, rx: &mut Receiver<Letter>) -> Vec<Stamped> {
     match place % 4 {
         0 => return listen(rx),
         1 => letters.extend(rx.messages().map(|(seq, letter)| (seq.get(), letter))),
-        2 => while rx.recv_batch(5, |seq, letter| letters.push((seq.get(), letter))).is_ok() {},
+        2 => while rx.handle_batch(5, |seq, letter| letters.push((seq.get(), letter))).is_ok() {},
         _ => {
             while !rx.is_closed() || !rx.is_empty() {
                 match rx.try_recv() {

@@ -15,7 +15,7 @@ fn a_poll_finds_the_lanes_that_have_streamed_and_become_silent() {
     let mut senders = used_senders(&engine, &mut rx, 12);
     for value in 0..2_000 {
         senders.iter_mut().for_each(|tx| tx.send(value).unwrap());
-        assert_eq!(rx.try_recv_batch(12, |_, _| ()), Ok(12));
+        assert_eq!(rx.try_handle_batch(12, |_, _| ()), Ok(12));
     }
     assert!((0..2_000).all(|_| rx.try_recv() == Err(TryRecvError::Empty)));
     senders.iter_mut().for_each(|tx| pass_on(tx, &mut rx, 1));
@@ -43,7 +43,7 @@ fn a_batch_has_the_messages_of_all_lanes_that_have_rung() {
     for _ in 0..300 {
         pass_on(&mut senders[0], &mut rx, 0);
         senders[1..].iter_mut().for_each(|tx| tx.send(1).unwrap());
-        assert_eq!(rx.recv_batch(100, |_, _| ()), Ok(3));
+        assert_eq!(rx.handle_batch(100, |_, _| ()), Ok(3));
     }
 }
 

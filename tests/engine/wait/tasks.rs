@@ -46,7 +46,7 @@ fn futures_are_send_and_unpin() {
         is_unpin(&rx.recv_async());
         is_send(&rx.recv_event_async());
         is_unpin(&rx.recv_event_async());
-        let batch = rx.recv_batch_async(1, |_, _| ());
+        let batch = rx.handle_batch_async(1, |_, _| ());
         is_send_and_unpin(&batch);
         drop(batch);
         is_unpin(rx);
@@ -56,7 +56,7 @@ fn futures_are_send_and_unpin() {
         is_unpin(&rx.recv_async());
         is_send(&rx.recv_event_async());
         is_unpin(&rx.recv_event_async());
-        let batch = rx.recv_batch_async(1, |_, _| ());
+        let batch = rx.handle_batch_async(1, |_, _| ());
         is_send_and_unpin(&batch);
         drop(batch);
         is_unpin(rx);

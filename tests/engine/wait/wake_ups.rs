@@ -160,7 +160,7 @@ fn only_the_slowest_member_wakes_a_broadcaster() {
     let reads: [fn(&mut Receiver<u64>); 3] = [
         |member| _ = member.recv().unwrap(),
         |member| drop(member.recv_ref().unwrap()),
-        |member| _ = member.recv_batch(2, |_, _| {}).unwrap(),
+        |member| _ = member.handle_batch(2, |_, _| {}).unwrap(),
     ];
     for read in reads {
         let group = Engine::builder().capacity(8).build().unwrap().group();

@@ -123,7 +123,7 @@ fn receive_all(
         };
         let has_message = match random.u8(..20) {
             0 => false,
-            1 => merge.recv_batch(99, |seq, value| note(seq, Some(value))).is_ok(),
+            1 => merge.handle_batch(99, |seq, value| note(seq, Some(value))).is_ok(),
             2 => merge.try_recv().map(|(seq, value)| note(seq, Some(value))).is_ok(),
             _ => merge.recv().map(|(seq, value)| note(seq, Some(value))).is_ok(),
         };

@@ -244,7 +244,7 @@ fn o4_increasing() {
                     0 => rx.try_recv_event().ok(),
                     1 => rx.try_recv().ok().map(|(seq, letter)| Event::Message(seq, letter)),
                     2 => {
-                        came += rx.try_recv_batch(3, |seq, _| tell(seq.get())).unwrap_or(0);
+                        came += rx.try_handle_batch(3, |seq, _| tell(seq.get())).unwrap_or(0);
                         None
                     }
                     _ => match rx.recv_event() {

@@ -192,7 +192,7 @@ fn read(stage: &Stage, mut rx: Receiver<Letter>, id: usize, mut random: Rng) {
             }
             _ => {
                 let max = 1 + random.usize(..256);
-                rx.recv_batch(max, |number, letter| reader.note(number.get(), &letter)).is_ok()
+                rx.handle_batch(max, |number, letter| reader.note(number.get(), &letter)).is_ok()
             }
         };
         if !open {

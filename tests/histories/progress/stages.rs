@@ -18,9 +18,9 @@ pub async fn lost_batch(boss: &Node, staff: &Node) {
     let mut lost = worker(staff, "rows");
     lost.stage();
     until(|| lost.len() == 8).await;
-    assert_eq!(lost.recv_batch_async(4, |_, _| {}).await, Ok(4));
+    assert_eq!(lost.handle_batch_async(4, |_, _| {}).await, Ok(4));
     lost.handled(Seq::MAX);
-    assert_eq!(lost.recv_batch_async(4, |_, _| {}).await, Ok(4));
+    assert_eq!(lost.handle_batch_async(4, |_, _| {}).await, Ok(4));
     assert!(timeout(Duration::from_secs(1), rows.flush()).await.is_err());
     drop(lost);
 
@@ -44,7 +44,7 @@ impl Closer {
 async fn close_and_read<T: Send + 'static>(inbox: &mut Receiver<T>) -> Vec<T> {
     inbox.close();
     let mut rest = Vec::new();
-    while inbox.recv_batch_async(16, |_, it| rest.push(it)).await.is_ok() {}
+    while inbox.handle_batch_async(16, |_, it| rest.push(it)).await.is_ok() {}
     rest
 }
 
@@ -188,7 +188,7 @@ fn a_stage_that_closes_is_sent_its_rest_only_as_it_reads() {
             inbox.close();
 
             let mut received = 0;
-            while let Ok(count) = inbox.recv_batch_async(50, |_, _| {}).await {
+            while let Ok(count) = inbox.handle_batch_async(50, |_, _| {}).await {
                 received += count;
                 if handles {
                     inbox.handled(Seq::MAX);
@@ -233,7 +233,7 @@ fn the_last_worker_gets_what_it_gives_back_after_its_close() {
         // The publisher has begun to query the worker, and the batch ends with an empty look.
         sleep(Duration::from_secs(1)).await;
         let mut seq = Seq::ZERO;
-        inbox.recv_batch_async(16, |last, _| seq = last).await.unwrap();
+        inbox.handle_batch_async(16, |last, _| seq = last).await.unwrap();
         sleep(Duration::from_secs(1)).await;
         assert!(theirs.give_back(&inbox, seq));
         assert_eq!(next(&mut inbox).await.repeats, 1);
@@ -348,7 +348,7 @@ fn the_publisher_knows_at_closed_what_a_stage_had_handled() {
             let rows = line.near.topic::<u8>("rows").unwrap();
             rows.publisher().send_async(7).await.unwrap();
             inbox.close();
-            while inbox.recv_batch_async(16, |_, _| {}).await.is_ok() {
+            while inbox.handle_batch_async(16, |_, _| {}).await.is_ok() {
                 sleep(Duration::from_secs(10)).await;
                 inbox.handled(Seq::MAX);
             }

@@ -184,7 +184,7 @@ fn a_shared_receiver_searches_no_waiters() {
     });
     assert_no_search(|engine, count| {
         let (_tx, rx) = engine.channel::<u8>();
-        costs(&mut vec![rx.into_shared(); count], |worker| worker.recv_batch_async(2, |_, _| ()))
+        costs(&mut vec![rx.into_shared(); count], |worker| worker.handle_batch_async(2, |_, _| ()))
     });
 }
 

@@ -127,7 +127,7 @@ fn handle(round: &Round<'_>, receiver: usize, seq: Seq, message: &Message) {
 }
 
 fn work_in_batches(round: &Round<'_>, rx: SharedReceiver<Message>) {
-    while rx.recv_batch(2, |seq, message| handle(round, READER, seq, &message)).is_ok() {}
+    while rx.handle_batch(2, |seq, message| handle(round, READER, seq, &message)).is_ok() {}
 }
 
 fn fail_in_first_job(round: &Round<'_>, rx: SharedReceiver<Message>) {

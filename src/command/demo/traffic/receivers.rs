@@ -20,7 +20,7 @@ const WATCH_PAUSE: Duration = Duration::from_millis(10);
 /// A receiver, or several merged ones.
 pub(super) trait ReceiveHandle {
     /// Waits for messages and takes at most `max`. Returns false if it is closed.
-    fn recv_batch(&mut self, max: usize, f: &mut dyn FnMut(Seq, Header)) -> bool;
+    fn handle_batch(&mut self, max: usize, f: &mut dyn FnMut(Seq, Header)) -> bool;
     /// Returns an event if there is one, without waiting.
     fn try_recv_event(&mut self) -> Option<Event<Header>>;
     fn caught_up_to(&mut self) -> Seq;
@@ -50,17 +50,17 @@ impl<'a, H: ReceiveHandle> CheckedReceiver<'a, H> {
 
     /// Reads to the end. Until the demo is over it pauses after each batch.
     pub(super) fn run(mut self, pause: Duration) {
-        while self.recv_batch().is_some() {
+        while self.handle_batch().is_some() {
             self.traffic.stop.pause(pause);
         }
     }
 
     /// Takes a batch, and then one more event, which is the clock if no message is there. Returns up to which number
     /// the receiver has read everything, or `None` if it is closed.
-    fn recv_batch(&mut self) -> Option<Seq> {
+    fn handle_batch(&mut self) -> Option<Seq> {
         let Self { handle, observations, .. } = self;
         let observe = &mut |seq, header| observations.push(Observation::Message(seq, header));
-        let is_open = handle.recv_batch(self.batch, observe);
+        let is_open = handle.handle_batch(self.batch, observe);
         while let Some(event) = self.handle.try_recv_event() {
             self.observe(event);
             // A closed receiver is read to its end.
@@ -101,7 +101,7 @@ impl CheckedReceiver<'_, Receiver<Quote>> {
 
 /// A member of the group from the beginning to the end.
 pub(super) fn member(mut receiver: CheckedReceiver<'_, Receiver<Quote>>, pause: Duration) {
-    while receiver.recv_batch().is_some() {
+    while receiver.handle_batch().is_some() {
         receiver.traffic.stop.pause(pause);
     }
     receiver.report_membership(Seq::MAX);
@@ -120,7 +120,7 @@ pub(super) fn guests(traffic: &Traffic, group: &Group<Quote>, meter: &ReceiverMe
         let mut receiver = CheckedReceiver::new(traffic, &name, GroupRole::Member, receiver, 256);
         let leave_at = Instant::now() + GUEST_STAY;
         let mut until = Seq::MAX;
-        while receiver.recv_batch().is_some() {
+        while receiver.handle_batch().is_some() {
             if until == Seq::MAX && Instant::now() >= leave_at {
                 // The guest must get every broadcast up to the clock that is read before it leaves.
                 until = traffic.clock.now();
@@ -138,7 +138,7 @@ pub(super) fn relay<H: ReceiveHandle>(
     mut to_audit: Sender<Note>,
 ) {
     let mut counter = MessageCounter::new(receiver.traffic, meter);
-    while let Some(cause) = receiver.recv_batch() {
+    while let Some(cause) = receiver.handle_batch() {
         counter.send(&mut to_audit, cause);
     }
 }
@@ -173,8 +173,8 @@ fn with_header<T: Into<Header>>(event: Event<T>) -> Option<Event<Header>> {
 }
 
 impl<T: Into<Header> + Send + 'static> ReceiveHandle for Receiver<T> {
-    fn recv_batch(&mut self, max: usize, f: &mut dyn FnMut(Seq, Header)) -> bool {
-        Self::recv_batch(self, max, |seq, message| f(seq, message.into())).is_ok()
+    fn handle_batch(&mut self, max: usize, f: &mut dyn FnMut(Seq, Header)) -> bool {
+        Self::handle_batch(self, max, |seq, message| f(seq, message.into())).is_ok()
     }
 
     fn try_recv_event(&mut self) -> Option<Event<Header>> {
@@ -187,8 +187,8 @@ impl<T: Into<Header> + Send + 'static> ReceiveHandle for Receiver<T> {
 }
 
 impl ReceiveHandle for Merge<Header> {
-    fn recv_batch(&mut self, max: usize, f: &mut dyn FnMut(Seq, Header)) -> bool {
-        Self::recv_batch(self, max, f).is_ok()
+    fn handle_batch(&mut self, max: usize, f: &mut dyn FnMut(Seq, Header)) -> bool {
+        Self::handle_batch(self, max, f).is_ok()
     }
 
     fn try_recv_event(&mut self) -> Option<Event<Header>> {

@@ -8,8 +8,9 @@
 //! | `list_file.rs`, `undelivered.rs` | the file of the list; the list |
 //! | `input.rs` | the lines to send |
 //! | `distributor.rs` | the ways to send |
-//! | `sending.rs` | the waits, and the loop over the lines |
+//! | `deadline.rs`, `sending.rs` | the time limit; the waits, and the loop over the lines |
 
+mod deadline;
 mod distributor;
 mod input;
 mod list_file;
@@ -35,6 +36,7 @@ use super::read_ahead::LINE_MAX;
 use crate::command::bar::draw_target;
 use crate::command::route::{By, FieldArgs, ProtectedFiles, RecordOptions, Records, Rule};
 use crate::command::values::{TimeOrNone, number, size_within, time, time_or_none};
+use deadline::Deadline;
 use distributor::Distributor;
 use input::Input;
 use sending::Sending;
@@ -68,6 +70,8 @@ pub(crate) struct Args {
     raw: bool,
 
     /// Give up when no subscriber comes or handles a line for this time, as 5, 200ms or 2m
+    ///
+    /// The time stands still while the command waits for its input.
     #[arg(short, long, value_name = "TIME", value_parser = time)]
     timeout: Option<Duration>,
 
@@ -75,8 +79,8 @@ pub(crate) struct Args {
     /// retained [default: 1, or 0 with --retain]
     ///
     /// Each worker of a pool counts. The command also waits for all subscribers that already run, and three seconds
-    /// for a silent address of --join, or longer for dozens of them. If a member does not answer within --timeout, or
-    /// else 15 seconds, the command names it, goes on, and exits with 1.
+    /// for a silent address of --join, or longer for dozens of them. If a member does not answer within half of
+    /// --timeout, or else 15 seconds, the command names it, goes on, and exits with 1.
     #[arg(short, long, value_name = "N", value_parser = number(0_usize..))]
     wait_for: Option<usize>,
 
@@ -108,8 +112,8 @@ pub(crate) struct Args {
 
     /// How long a pool's lines wait after its last worker [default: 10s, or 0 with --wait-for 0]
     ///
-    /// A full pool blocks the other subscribers meanwhile. Later lines go only to the other subscribers, with a
-    /// warning, and do not count as undelivered.
+    /// A full pool blocks the other subscribers meanwhile. Later lines go to the other subscribers, and are
+    /// undelivered until a worker comes, for an hour at most.
     #[arg(long, value_name = "TIME", value_parser = time_or_none)]
     linger: Option<TimeOrNone>,
 
@@ -240,7 +244,9 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
     let collector = thread::Builder::new().name("undelivered".to_owned());
     let collector = collector.spawn(move || list.collect(reports)).map_err(Error::System)?;
 
-    let sending = Sending { args, connection: &connection, topic, undelivered, bar: &bar };
+    let deadline = args.timeout.map(|limit| Deadline::new(limit).into());
+    let sending =
+        Sending { args, connection: &connection, topic, undelivered, bar: &bar, deadline };
     let input = Input::start(records, undelivered)?;
     let to = if args.retain.is_some() && args.wait_for() == 0 {
         Distributor::Feed(topic.broadcaster())

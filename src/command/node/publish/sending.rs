@@ -1,16 +1,18 @@
 //! Waits for the subscribers, sends the lines, and waits until they are handled.
 
-use std::fmt;
+use std::cell::RefCell;
 use std::future::pending;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use mainspring::node::{Topic, Undeliverable, Unreached};
 use mainspring::{Reason, TrySendError};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::Args;
+use super::deadline::{Deadline, Standing};
 use super::distributor::Distributor;
 use super::input::Input;
 use super::undelivered::List;
@@ -31,6 +33,8 @@ pub(super) struct Sending<'a> {
     pub(super) topic: &'a Topic<Bytes>,
     pub(super) undelivered: &'a List,
     pub(super) bar: &'a ProgressBar,
+    /// None without `--timeout`.
+    pub(super) deadline: Option<RefCell<Deadline>>,
 }
 
 /// Why the command gives up.
@@ -72,16 +76,14 @@ impl Sending<'_> {
         to: &mut Distributor,
         errors: &mut Vec<Error>,
     ) -> Result<(), Stop> {
-        let searching = Instant::now();
         errors.extend(self.find_running().await?);
         if self.topic.subscribers().len() < self.args.wait_for() {
-            self.wait_for_subscribers(self.args.wait_for(), searching).await?;
+            self.wait_for_subscribers(self.args.wait_for()).await?;
             // The node of the first one may know others.
             *errors = Vec::from_iter(self.find_running().await?);
         }
 
         let (began, mut lines) = (Instant::now(), 0);
-        let mut pools = self.pools();
         loop {
             let batch = match self.unless_ended(input.next()).await? {
                 Ok(batch) => batch,
@@ -93,44 +95,30 @@ impl Sending<'_> {
             }
             let Some(batch) = batch else { break };
             lines += self.send_batch(&batch, to).await?;
-            self.warn_of_ended_pools(&mut pools);
             if self.undelivered.has_failed() {
                 return Err(Stop::Ended);
             }
             let rate = group_digits((lines as f64 / began.elapsed().as_secs_f64()) as u64);
             self.bar.set_message(format!("{} lines, {rate} a second", group_digits(lines)));
         }
-        self.in_time(self.topic.flush(), Instant::now()).await?;
+        // The list has each undelivered line.
+        self.in_time(self.topic.flush()).await?.ok();
 
         // The retained lines end with the process. An error must not wait for that.
         if self.args.retain.is_some() && errors.is_empty() {
             self.bar.finish_and_clear();
             self.note("the input has ended; the retained lines stay until Ctrl-C or --timeout");
-            return self.in_time(pending(), Instant::now()).await;
+            return self.in_time(pending()).await;
         }
         Ok(())
     }
 
-    /// Returns the names of the pools that have a worker, or linger.
-    fn pools(&self) -> Vec<String> {
-        self.topic.stats().pools.into_iter().map(|pool| pool.name).collect()
-    }
-
-    /// The lines that an ended pool misses are not undelivered, so nothing else tells of them.
-    fn warn_of_ended_pools(&self, pools: &mut Vec<String>) {
-        let before = std::mem::replace(pools, self.pools());
-        for name in before.iter().filter(|name| !pools.contains(name)) {
-            self.tell(format_args!(
-                "warning: the pool {name:?} has lost its last worker, and misses all lines until another \
-                 one comes; see --linger and --require-pool"
-            ));
-        }
-    }
-
     /// Waits for the subscribers that run already. Returns an error that names the members which are not reached.
     async fn find_running(&self) -> Result<Option<Error>, Stop> {
-        let limit = self.args.timeout.unwrap_or(MEMBERS_TIMEOUT);
-        let find = |within| self.unless_ended(self.topic.wait_for_running_subscribers(within));
+        // The subscribers that have come get the other half for their lines.
+        let limit =
+            self.deadline.as_ref().map_or(MEMBERS_TIMEOUT, |it| it.borrow().time_left() / 2);
+        let find = |within| self.in_time(self.topic.wait_for_running_subscribers(within));
         let mut found = find(limit.min(PATIENCE)).await?;
         if found.is_err() && limit > PATIENCE {
             if let Err(unreached @ Unreached::Nodes(_)) = found {
@@ -172,7 +160,7 @@ impl Sending<'_> {
     }
 
     async fn send(&self, line: &Bytes, key: &[u8], to: &mut Distributor) -> Result<(), Stop> {
-        while let Err(error) = self.in_time(to.send(line.clone(), key), Instant::now()).await? {
+        while let Err(error) = self.in_time(to.send(line.clone(), key)).await? {
             if error.reason != Reason::NoMember {
                 return Err(Stop::Ended);
             }
@@ -180,12 +168,12 @@ impl Sending<'_> {
                 self.undelivered.add([error.value], NO_SUBSCRIBER);
                 break;
             }
-            self.wait_for_subscribers(1, Instant::now()).await?;
+            self.wait_for_subscribers(1).await?;
         }
         Ok(())
     }
 
-    async fn wait_for_subscribers(&self, count: usize, since: Instant) -> Result<(), Stop> {
+    async fn wait_for_subscribers(&self, count: usize) -> Result<(), Stop> {
         let waiting = async {
             if timeout(PATIENCE, self.topic.wait_for_subscribers(count)).await.is_ok() {
                 return;
@@ -193,30 +181,26 @@ impl Sending<'_> {
             self.note(&format!("waiting for a subscriber of {:?}", self.args.topic));
             self.topic.wait_for_subscribers(count).await.ok();
         };
-        self.in_time(waiting, since).await
+        self.in_time(waiting).await
     }
 
-    /// Waits for `work`, until no subscriber has handled a line for the time of `--timeout`.
-    async fn in_time<R>(
-        &self,
-        work: impl Future<Output = R>,
-        mut since: Instant,
-    ) -> Result<R, Stop> {
-        let stalled = async {
-            let Some(limit) = self.args.timeout else { return pending().await };
-            let count = || self.topic.stats().subscribers.iter().map(|it| it.handled).sum::<u64>();
-            let mut handled = count();
-            while since.elapsed() < limit {
-                sleep(LOOK).await;
-                if std::mem::replace(&mut handled, count()) != handled {
-                    since = Instant::now();
-                }
+    /// Waits for `work`, until the deadline of `--timeout`.
+    async fn in_time<R>(&self, work: impl Future<Output = R>) -> Result<R, Stop> {
+        let Some(deadline) = &self.deadline else { return self.unless_ended(work).await };
+        let mut work = pin!(self.unless_ended(work));
+        loop {
+            let (since, left) = (Instant::now(), deadline.borrow().time_left());
+            let done = timeout(LOOK.min(left), &mut work).await;
+
+            let subscribers = self.topic.stats().subscribers;
+            let handled = subscribers.iter().map(|it| it.handled).sum();
+            let mut deadline = deadline.borrow_mut();
+            deadline.advance(since.elapsed(), Standing { subscribers: subscribers.len(), handled });
+            match done {
+                Ok(done) => return done,
+                Err(_) if deadline.time_left().is_zero() => return Err(Stop::Timeout),
+                Err(_) => {}
             }
-        };
-        tokio::select! {
-            biased;
-            done = self.unless_ended(work) => done,
-            () = stalled => Err(Stop::Timeout),
         }
     }
 
@@ -229,12 +213,8 @@ impl Sending<'_> {
     }
 
     fn note(&self, text: &str) {
-        self.tell(format_args!("note: {text}"));
-    }
-
-    fn tell(&self, message: fmt::Arguments<'_>) {
         if !self.args.quiet {
-            self.bar.suspend(|| say(message));
+            self.bar.suspend(|| say(format_args!("note: {text}")));
         }
     }
 }

@@ -83,7 +83,7 @@ impl List {
     /// Adds what the topic reports, until the node has left.
     pub(super) fn collect(&self, mut reports: Receiver<Undelivered<Bytes>>) {
         let (mut seen, mut new) = (Ranges::default(), Vec::new());
-        while reports.recv_batch(BATCH, |_, report| new.push(report)).is_ok() {
+        while reports.handle_batch(BATCH, |_, report| new.push(report)).is_ok() {
             // Each subscriber that lacks a broadcast has a report of it.
             new.retain(|report| report.seq.is_none_or(|seq| seen.insert(seq.get())));
             let stop = self.state.lock().stop;

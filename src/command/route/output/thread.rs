@@ -55,7 +55,7 @@ impl<'a> WriterThread<'a> {
     /// Returns false if the reader has ended before `deadline`. The command sends no notices.
     fn write_until(&mut self, lines: &mut Receiver<Span>, deadline: Instant) -> bool {
         while let Some(timeout) = deadline.checked_duration_since(Instant::now()) {
-            match lines.try_recv_batch_ref(BATCH, |seq, span| self.write(seq, span)) {
+            match lines.try_handle_batch_ref(BATCH, |seq, span| self.write(seq, span)) {
                 Ok(_) => continue,
                 Err(TryRecvError::Empty) => {}
                 Err(TryRecvError::Closed | TryRecvError::Notice) => return false,

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use smallvec::SmallVec;
+use smallvec::{SmallVec, smallvec};
 
 use crate::sync::DenseSlab;
 
@@ -20,22 +20,25 @@ pub(crate) struct Worker {
 
 /// The sequence numbers of the jobs that have reached a worker, for each handle.
 #[derive(Default)]
-pub(super) struct Workers(DenseSlab<HandleJobs>);
+pub(crate) struct Workers(DenseSlab<HandleJobs>);
 
 #[derive(Default)]
 struct HandleJobs {
     /// Where the handle was at its last call.
     address: usize,
     /// The threads that have made a blocking call, sorted by their ids.
-    threads: SmallVec<[ThreadJob; 1]>,
-    /// The jobs of the other calls, the oldest first.
-    others: VecDeque<u64>,
+    threads: SmallVec<[ThreadJobs; 1]>,
+    /// The jobs of the other calls, sorted by their first ones.
+    others: VecDeque<Batch>,
 }
 
-struct ThreadJob {
+struct ThreadJobs {
     thread: u64,
-    seq: Option<u64>,
+    batch: Batch,
 }
+
+/// The jobs that one call has returned.
+type Batch = SmallVec<[u64; 1]>;
 
 impl Workers {
     /// Returns the key of a new handle.
@@ -44,46 +47,55 @@ impl Workers {
     }
 
     /// Forgets a handle, and passes its jobs to `end`.
-    pub(super) fn remove_handle(&mut self, handle: usize, end: impl FnMut(u64)) {
+    pub(crate) fn remove_handle(&mut self, handle: usize, end: impl FnMut(u64)) {
         self.0.remove(handle).take_all(end);
     }
 
     /// Forgets a thread, and passes its jobs to `end`.
-    pub(super) fn remove_thread(&mut self, thread: u64, mut end: impl FnMut(u64)) {
+    pub(crate) fn remove_thread(&mut self, thread: u64, mut end: impl FnMut(u64)) {
         self.0.for_each_mut(|_, jobs| {
             if let Ok(place) = jobs.find(thread) {
-                jobs.threads.remove(place).seq.into_iter().for_each(&mut end);
+                jobs.threads.remove(place).batch.into_iter().for_each(&mut end);
             }
         });
     }
 
-    /// Gives a handle the job for which it has asked. `thread` is the caller of a blocking call.
+    /// Gives a handle a job of the batch that begins with `first`. `thread` is the caller of a blocking call.
     #[inline]
-    pub(super) fn begin(&mut self, seq: u64, handle: usize, thread: Option<u64>) {
+    pub(crate) fn begin(&mut self, seq: u64, first: u64, handle: usize, thread: Option<u64>) {
         let jobs = &mut self.0[handle];
         match thread.map(|thread| (thread, jobs.find(thread))) {
+            Some((_, Ok(place))) => jobs.threads[place].batch.push(seq),
             Some((thread, Err(place))) => {
-                jobs.threads.insert(place, ThreadJob { thread, seq: Some(seq) });
+                jobs.threads.insert(place, ThreadJobs { thread, batch: smallvec![seq] });
             }
-            Some((_, Ok(place))) if jobs.threads[place].seq.is_none() => {
-                jobs.threads[place].seq = Some(seq);
-            }
-            // A thread can get a second job by a call from a waker, or from a message's `clone`.
-            _ if jobs.others.back().is_none_or(|&last| last < seq) => jobs.others.push_back(seq),
-            _ => jobs.others.insert(jobs.others.partition_point(|&other| other < seq), seq),
+            None => match jobs.others.binary_search_by_key(&first, |batch| batch[0]) {
+                Ok(place) => jobs.others[place].push(seq),
+                Err(place) => jobs.others.insert(place, smallvec![seq]),
+            },
         }
     }
 
     /// Passes the jobs to `end` that are finished because a worker asks again on this thread.
     #[inline]
-    pub(super) fn finish(&mut self, asker: Worker, thread: Option<u64>, end: impl FnMut(u64)) {
+    pub(crate) fn finish(&mut self, asker: Worker, thread: Option<u64>, end: impl FnMut(u64)) {
         let jobs = &mut self.0[asker.handle];
         if std::mem::replace(&mut jobs.address, asker.address) != asker.address {
             return jobs.take_all(end);
         }
-        let own_place = thread.and_then(|thread| jobs.find(thread).ok());
-        let own = own_place.and_then(|place| jobs.threads[place].seq.take());
-        own.or_else(|| jobs.others.pop_front()).into_iter().for_each(end);
+        match jobs.find_busy(thread) {
+            Some(place) => jobs.threads[place].batch.drain(..).for_each(end),
+            None => jobs.others.pop_front().into_iter().flatten().for_each(end),
+        }
+    }
+
+    /// Returns the jobs of the call that has returned `seq`, or else those that the worker's next call would finish.
+    pub(crate) fn batch_of(&self, seq: u64, handle: usize, thread: Option<u64>) -> &[u64] {
+        let jobs = &self.0[handle];
+        let mut all = jobs.threads.iter().map(|it| &it.batch).chain(&jobs.others);
+        let own = jobs.find_busy(thread).map(|place| &jobs.threads[place].batch);
+        let with_seq = all.find(|batch| batch.contains(&seq));
+        with_seq.or(own).or(jobs.others.front()).map_or(&[], |batch| batch)
     }
 }
 
@@ -93,9 +105,15 @@ impl HandleJobs {
         self.threads.binary_search_by_key(&thread, |job| job.thread)
     }
 
+    /// Returns the place of a thread that has a job.
+    #[inline]
+    fn find_busy(&self, thread: Option<u64>) -> Option<usize> {
+        self.find(thread?).ok().filter(|&place| !self.threads[place].batch.is_empty())
+    }
+
     fn take_all(&mut self, end: impl FnMut(u64)) {
-        let of_threads = self.threads.drain(..).filter_map(|job| job.seq);
-        of_threads.chain(self.others.drain(..)).for_each(end);
+        let of_threads = self.threads.drain(..).map(|jobs| jobs.batch);
+        of_threads.chain(self.others.drain(..)).flatten().for_each(end);
     }
 }
 
@@ -109,7 +127,7 @@ mod tests {
         let worker = Worker { handle: workers.add_handle(), address: 100 };
         assert!(finished(&mut workers, worker, 9).is_empty());
         for (seq, thread) in [(1, Some(9)), (2, Some(7)), (4, None), (3, None)] {
-            workers.begin(seq, worker.handle, thread);
+            workers.begin(seq, seq, worker.handle, thread);
         }
         (workers, worker)
     }
@@ -138,8 +156,8 @@ mod tests {
     fn a_thread_and_a_handle_end_with_their_own_jobs() {
         let (mut workers, worker) = busy_handle();
         let other = workers.add_handle();
-        workers.begin(5, other, Some(9));
-        workers.begin(6, other, Some(7));
+        workers.begin(5, 5, other, Some(9));
+        workers.begin(6, 6, other, Some(7));
 
         let mut lost = Vec::new();
         workers.remove_thread(9, |seq| lost.push(seq));

@@ -1,18 +1,20 @@
-//! The jobs of a shared receiver: the messages that its workers have taken, and have not finished.
+//! The jobs of a shared receiver or of a `Kept`: the messages that its workers have taken, and have not finished.
 //!
-//! They are counted if the program has asked for a `Progress` of the receiver. A job is handled when its worker asks
-//! for the next one, and lost if the worker ends before. A close waits until each job is one or the other.
+//! They are followed if the program has asked for a `Progress` of the receiver, or a node needs their outcomes. A job
+//! of a shared receiver is handled when its worker asks for the next one, and lost if the worker ends before. A close
+//! waits until each job is one or the other.
 //!
-//! The inbox has the list of these jobs (`lane/inbox/unhandled.rs`). This file adds what concerns threads and waiters.
+//! The inbox has the list of these jobs (`lane/inbox/unhandled.rs`). This file adds what concerns threads, waiters and
+//! the observer.
 
 use std::cell::RefCell;
 use std::sync::Weak;
 
 use crate::engine::clock::Seq;
 use crate::engine::driver::Shard;
-use crate::engine::lane::{Unhandled, Worker};
-use crate::engine::receive::progress::ProgressCell;
-use crate::engine::wait::ALL_REACHED;
+use crate::engine::lane::{Unhandled, Worker, Workers};
+use crate::engine::receive::Receiver;
+use crate::engine::receive::progress::{Observer, Outcome, ProgressCell};
 use crate::sync::{Arc, unique_id};
 
 thread_local! {
@@ -26,53 +28,111 @@ struct WorkingThread {
     queues: RefCell<Vec<Weak<Jobs>>>,
 }
 
-/// Follows the jobs of one shared receiver.
+/// Follows the jobs of one receiver.
 pub(crate) struct Jobs {
     progress: Arc<ProgressCell>,
     shard: Weak<Shard>,
-    /// How many messages the receiver has had before it was shared.
+    /// The receiver owns it.
+    observer: Option<Weak<Observer>>,
+    /// How many messages the receiver has had before.
     received_before: u64,
 }
 
+impl<T: Send + 'static> Receiver<T> {
+    /// Workers finish the messages from now on. Returns their jobs, unless no other thread needs to know of them.
+    pub(crate) fn follow_jobs(&mut self) -> Option<Arc<Jobs>> {
+        let state = self.endpoint.table.lock();
+        let is_needed = state.is_progress_public || self.reports_outcomes();
+        let progress = state.progress.clone().filter(|_| is_needed)?;
+        let observer = self.events.dependencies.as_ref().and_then(|it| it.observer.as_ref());
+        progress.begin_jobs();
+        Some(Arc::new(Jobs {
+            progress,
+            shard: Arc::downgrade(&self.shard),
+            observer: observer.map(Arc::downgrade),
+            received_before: state.received(),
+        }))
+    }
+
+    /// Says whether a worker has a message, although the receiver may wait for the next one.
+    #[inline]
+    pub(crate) fn set_lent(&self, is_lent: bool) {
+        self.endpoint.is_lent.set(is_lent.into());
+    }
+
+    /// The receiver has just taken this message, for a worker.
+    #[inline]
+    pub(crate) fn open_job(&mut self, jobs: &Jobs, seq: Seq) {
+        jobs.list().open(seq.get());
+        self.handled(Seq::MAX);
+    }
+}
+
 impl Jobs {
-    pub(super) fn new(shard: Weak<Shard>, progress: Arc<ProgressCell>, received: u64) -> Arc<Self> {
-        progress.inbox.unhandled_or_new();
-        Arc::new(Self { progress, shard, received_before: received })
-    }
-
-    /// Has the waiters for the progress look again. Their last look then locks the list of jobs, which
-    /// [`open`](Self::open) relies on.
-    pub(super) fn wake_earlier_waiters(&self) {
-        self.progress.waiters.wake(ALL_REACHED);
-    }
-
     #[inline]
     pub(in crate::engine::receive) fn list(&self) -> &Unhandled {
         self.progress.inbox.unhandled_or_new()
     }
 
-    /// A message has left its lane. To be called before the receiver looks for the next one.
+    /// A job of the batch that begins with `first` has reached its worker. With `is_blocking`, that worker is the
+    /// calling thread.
     #[inline]
-    pub(crate) fn open(&self, seq: Seq) {
-        self.list().open(seq.get());
-        // Its waiters go on to the job itself. No barrier: a waiter adds itself before it locks the list of jobs. So it
-        // finds the job, or this thread, which has held that lock since, finds the waiter.
-        if self.progress.waiters.least().is_some_and(|least| least <= seq.get()) {
-            self.progress.waiters.wake(seq.get());
+    pub(crate) fn begin(self: &Arc<Self>, seq: Seq, first: Seq, worker: Worker, is_blocking: bool) {
+        let thread = if is_blocking { THREAD.try_with(|it| it.work_for(self)).ok() } else { None };
+        self.list()
+            .change(|_, workers| workers.begin(seq.get(), first.get(), worker.handle, thread));
+        self.tell(seq.get(), Outcome::Running);
+    }
+
+    /// Ends one job. A worker of a shared receiver keeps it until it asks again.
+    pub(crate) fn end(&self, seq: Seq, outcome: Outcome) {
+        self.end_each(outcome, |_, end| end(seq.get()));
+    }
+
+    /// A worker asks for its next job, on this thread.
+    #[inline]
+    pub(crate) fn finish_last(&self, asker: Worker) {
+        let thread = THREAD.try_with(|it| it.id).ok();
+        self.end_each(Outcome::Handled, |workers, end| workers.finish(asker, thread, end));
+    }
+
+    /// A worker has handled its jobs up to this number.
+    pub(crate) fn finish_up_to(&self, last: Seq, worker: Worker) {
+        let (last, thread) = (last.get(), THREAD.try_with(|it| it.id).ok());
+        self.end_each(Outcome::Handled, |workers, end| {
+            let batch = workers.batch_of(last, worker.handle, thread);
+            batch.iter().copied().filter(|&seq| seq <= last).for_each(end);
+        });
+    }
+
+    /// A handle is dropped, so its unfinished jobs are lost.
+    pub(crate) fn remove_handle(&self, handle: usize) {
+        self.end_each(Outcome::Abandoned, |workers, end| workers.remove_handle(handle, end));
+    }
+
+    /// Ends the jobs that `find` names, unless they have ended before.
+    #[inline(always)]
+    fn end_each(&self, outcome: Outcome, find: impl FnOnce(&mut Workers, &mut dyn FnMut(u64))) {
+        let is_lost = outcome != Outcome::Handled;
+        let has_ended = self.list().change(|jobs, workers| {
+            // Under the lock, so that the observer knows of a loss before the progress passes it.
+            find(workers, &mut |seq| {
+                if jobs.end(seq, is_lost).is_some_and(|is_ahead| is_ahead || is_lost) {
+                    self.tell(seq, outcome);
+                }
+            });
+        });
+        if has_ended {
+            self.progress.note_end_of_job();
+            self.shard.upgrade().inspect(|shard| shard.notify_drain());
         }
     }
 
-    /// A job has reached its worker. With `is_blocking`, that worker is the calling thread.
     #[inline]
-    pub(crate) fn begin(self: &Arc<Self>, seq: Seq, worker: Worker, is_blocking: bool) {
-        let thread = if is_blocking { THREAD.try_with(|it| it.work_for(self)).ok() } else { None };
-        self.list().begin(seq.get(), worker, thread);
-    }
-
-    /// A worker asks for its next job, on this thread. True if that ends a job, which the caller tells a close.
-    #[inline]
-    pub(crate) fn finish_last(&self, asker: Worker) -> bool {
-        self.list().finish_last(asker, THREAD.try_with(|it| it.id).ok())
+    fn tell(&self, seq: u64, outcome: Outcome) {
+        if let Some(observer) = self.observer.as_ref().and_then(Weak::upgrade) {
+            observer(Seq::new(seq), outcome);
+        }
     }
 
     /// Returns how many of the receiver's messages are handled or lost.
@@ -96,11 +156,7 @@ impl WorkingThread {
 impl Drop for WorkingThread {
     fn drop(&mut self) {
         for jobs in self.queues.get_mut().iter().filter_map(Weak::upgrade) {
-            if jobs.list().remove_thread(self.id)
-                && let Some(shard) = jobs.shard.upgrade()
-            {
-                shard.notify_drain();
-            }
+            jobs.end_each(Outcome::Abandoned, |workers, end| workers.remove_thread(self.id, end));
         }
     }
 }

@@ -25,7 +25,7 @@ mod table;
 mod watch;
 
 pub(crate) use incoming::Incoming;
-pub(super) use jobs::Jobs;
+pub(crate) use jobs::Jobs;
 pub(crate) use joins::OutgoingLane;
 pub(crate) use remainder::Remainder;
 pub(super) use watch::Watch;
@@ -99,7 +99,9 @@ pub(crate) struct Endpoint {
     missed: AtomicU64,
     /// For a shared receiver: how many of the received messages have reached a caller. [`NOT_SHARED`] otherwise.
     passed_on: AtomicU64,
-    /// For a shared receiver whose progress the program has asked for.
+    /// Not 0 if a worker may have a message although the receiver waits for the next one.
+    is_lent: Count,
+    /// For a shared receiver whose jobs are followed.
     pub(super) jobs: OnceLock<Arc<Jobs>>,
 }
 
@@ -107,6 +109,9 @@ pub(crate) struct Endpoint {
 pub(crate) trait AnyGroup: Send + Sync {
     /// Ends a membership. False if the receiver is no member.
     fn leave(&self, member: &Arc<Endpoint>) -> bool;
+
+    /// Ends a membership at once, with the unread broadcasts.
+    fn remove(&self, member: &Arc<Endpoint>);
 
     fn has_member(&self, receiver: &Arc<Endpoint>) -> bool;
 
@@ -150,6 +155,7 @@ impl Endpoint {
             had_without_bell: Count::default(),
             missed,
             passed_on,
+            is_lent: Count::default(),
             jobs: OnceLock::new(),
         })
     }
@@ -186,16 +192,15 @@ impl Endpoint {
         self.table.lock().progress.as_ref().inspect(|cell| cell.set_stage());
     }
 
-    /// A group is about to remove the receiver. If that is a stage, its progress stays at `clock`, and the caller has
-    /// to wake it afterwards. Returns whether it is one.
-    pub(crate) fn stop_stage_at(&self, clock: u64) -> bool {
-        self.stage().inspect(|cell| cell.set_removed_at(clock)).is_some()
+    /// Returns the receiver's progress, if other receivers can be behind it and rely on each of its messages.
+    pub(crate) fn front(&self) -> Option<Arc<ProgressCell>> {
+        let state = self.table.lock();
+        state.progress.clone().filter(|_| state.is_progress_public && !self.inbox.skips())
     }
 
-    /// Returns the receiver's progress, if it is a stage.
-    pub(crate) fn stage(&self) -> Option<Arc<ProgressCell>> {
-        let state = self.table.lock();
-        state.progress.clone().filter(|cell| cell.is_stage())
+    #[cfg(feature = "net")]
+    pub(crate) fn is_stage(&self) -> bool {
+        self.front().is_some_and(|cell| cell.is_stage())
     }
 
     /// Makes the read end of a lane, at its first run.
@@ -296,17 +301,14 @@ impl Endpoint {
     }
 
     /// The receiver is shared from now on. A message counts as unread until it is [passed on](Self::pass_on).
-    pub(super) fn share(&self) {
+    pub(super) fn share(&self, jobs: Option<Arc<Jobs>>) {
         let state = self.table.lock();
-        let received = state.received();
         // Relaxed: a count.
-        self.passed_on.store(received, Relaxed);
-        let Some(progress) = state.progress.clone().filter(|_| state.is_progress_public) else {
-            return;
-        };
-        let jobs = self.jobs.get_or_init(|| Jobs::new(self.shard.clone(), progress, received));
-        drop(state);
-        jobs.wake_earlier_waiters();
+        self.passed_on.store(state.received(), Relaxed);
+        self.is_lent.set(1);
+        if let Some(jobs) = jobs {
+            self.jobs.get_or_init(|| jobs);
+        }
     }
 
     /// A message of a shared receiver has reached a caller. Calls of this do not overlap.

@@ -77,6 +77,16 @@ impl Endpoint {
         state.is_internal || self.held(state) == 0 && state.watched_progress().is_none_or(is_done)
     }
 
+    /// Whether the receiver may still work on a message, of which no `Progress` tells: it has had one, and does not
+    /// wait for the next.
+    pub(crate) fn may_be_at_work(&self) -> bool {
+        let state = self.table.lock();
+        let is_unwatched =
+            !state.has_left && !state.is_internal && state.watched_progress().is_none();
+        let is_idle = self.is_lent.get() == 0 && self.inbox.parker().has_waiter();
+        is_unwatched && state.received() > 0 && !is_idle
+    }
+
     /// Whether the program holds a `Progress` of the receiver, and that has not handled all its messages.
     pub(crate) fn is_unfinished(&self) -> bool {
         let state = self.table.lock();

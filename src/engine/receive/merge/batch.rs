@@ -23,7 +23,7 @@ impl<M: 'static> Merge<M> {
     /// # Panics
     ///
     /// If `f` panics. The message that `f` was given has been received; the next messages have not.
-    pub fn recv_batch(
+    pub fn handle_batch(
         &mut self,
         max: usize,
         mut f: impl FnMut(Seq, M),
@@ -48,7 +48,7 @@ impl<M: 'static> Merge<M> {
     /// # Panics
     ///
     /// If `f` panics. The message that `f` was given has been received; the next messages have not.
-    pub fn try_recv_batch(
+    pub fn try_handle_batch(
         &mut self,
         max: usize,
         mut f: impl FnMut(Seq, M),
@@ -62,8 +62,7 @@ impl<M: 'static> Merge<M> {
     ///
     /// Returns how many. The call does not wait for a full batch.
     ///
-    /// A message can count as handled as soon as `f` returns. Only a [stage](crate::Receiver::stage) can put that off
-    /// until it has written the whole batch.
+    /// A message counts as handled when `f` returns.
     ///
     /// ```
     /// use std::time::Duration;
@@ -71,8 +70,8 @@ impl<M: 'static> Merge<M> {
     /// let mut rx = mainspring::Merge::from(rx);
     /// tx.send_batch([1, 2, 3])?;
     /// let (write, timeout) = (|_, row| println!("{row}"), Duration::from_millis(1));
-    /// assert_eq!(rx.recv_batch_timeout(100, timeout, write)?, 3);
-    /// assert!(rx.recv_batch_timeout(100, timeout, write).unwrap_err().is_timeout());
+    /// assert_eq!(rx.handle_batch_timeout(100, timeout, write)?, 3);
+    /// assert!(rx.handle_batch_timeout(100, timeout, write).unwrap_err().is_timeout());
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
@@ -88,7 +87,7 @@ impl<M: 'static> Merge<M> {
     /// # Panics
     ///
     /// If `f` panics. The message that `f` was given has been received; the next messages have not.
-    pub fn recv_batch_timeout(
+    pub fn handle_batch_timeout(
         &mut self,
         max: usize,
         timeout: Duration,

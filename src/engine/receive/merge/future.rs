@@ -47,7 +47,7 @@ impl<M: 'static> Merge<M> {
     /// # Panics
     ///
     /// If `f` panics. The message that `f` was given has been received; the next messages have not.
-    pub fn recv_batch_async<'a, F>(
+    pub fn handle_batch_async<'a, F>(
         &'a mut self,
         max: usize,
         mut f: F,

@@ -1,12 +1,12 @@
 //! A merge whose messages count as handled only when its owner has stored them.
 //!
-//! Each input declares its progress as a stage does. But it ends early only if the store fails. Otherwise its drop
-//! frees the receivers behind it. An input with a message that is not stored stays among the active ones. So a
-//! declaration costs no time for the silent inputs.
+//! Each input declares its progress as a stage does, and ends early if the store fails. An input with a message that is
+//! not stored stays among the active ones. So a declaration costs no time for the silent inputs.
 
 use super::Merge;
 use crate::engine::clock::Seq;
 use crate::engine::receive::Receiver;
+use crate::engine::receive::forms::Reader;
 use crate::engine::receive::progress::Outcome;
 
 impl<T: Send + 'static> Receiver<T> {
@@ -18,7 +18,8 @@ impl<T: Send + 'static> Receiver<T> {
         last: fn() -> M,
     ) -> Merge<M> {
         let progress = self.progress();
-        self.await_outcomes();
+        let last_seq = self.events.last_seq();
+        self.events.for_dependencies(|it| it.declare_stage(last_seq, false));
         self.into_merge(map, Some(Box::new(last)), Some(progress))
     }
 }
@@ -26,7 +27,11 @@ impl<T: Send + 'static> Receiver<T> {
 impl<M: 'static> Merge<M> {
     /// The messages up to this number are stored, or were [refused](Self::refuse).
     pub(crate) fn declare_stored(&mut self, seq: Seq) {
-        self.reader.inputs.for_active(|input| input.declare_stored(seq));
+        self.reader.inputs.for_active(|input| {
+            if input.is_stored() {
+                input.handled(seq);
+            }
+        });
     }
 
     /// A message of the receiver with this id is never stored. It was not declared yet.
@@ -60,11 +65,8 @@ impl<M: 'static> Merge<M> {
         shard.add_discarded(lost);
         let clock = shard.handed_out();
         self.reader.inputs.for_all(|input| {
-            // A skipping member promises no message to the receivers behind it.
-            if !input.endpoint().inbox.skips()
-                && let Some(dependencies) = input.dependencies()
-            {
-                dependencies.end_early(clock);
+            if let Some(front) = input.dependencies().filter(|it| it.can_end_early()) {
+                front.end_early(clock);
             }
         });
     }

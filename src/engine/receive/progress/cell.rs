@@ -14,6 +14,7 @@ use once_cell::race::OnceBox;
 
 use crate::engine::driver::reach_publishers;
 use crate::engine::lane::Inbox;
+use crate::engine::receive::Endpoint;
 use crate::engine::wait::{ALL_REACHED, Parker, SeqWaiters, WaiterId};
 use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use crate::sync::{Arc, Count, FENCED_PROGRESS, Ordering::Relaxed};
@@ -29,12 +30,16 @@ const FENCED: u8 = 2;
 /// [`Receiver::progress`](crate::Receiver::progress).
 pub(crate) struct ProgressCell {
     pub(in crate::engine::receive) inbox: Arc<Inbox>,
+    /// The receiver's name, for the notice of its early end.
+    pub(super) name: Option<Box<str>>,
     own: CachePadded<OwnProgress>,
     pub(in crate::engine::receive) waiters: SeqWaiters,
     /// The progress when the receiver was dropped.
     pub(super) handled_at_drop: AtomicU64,
     /// The receiver had closed by then, and had handled each of its messages.
     has_ended_cleanly: AtomicBool,
+    /// The first number after a group has last removed the receiver; 0 if none has.
+    missed_from: Count,
     /// How many results of `Receiver::progress` exist, each with its clones.
     pub(in crate::engine::receive) handles: Count,
     /// The highest progress that was returned to a reader.
@@ -52,29 +57,34 @@ struct OwnProgress {
     fences: AtomicU8,
     /// How many fences in a row have found no waiter. Only the receiver uses it.
     vain_fences: Count,
-    /// Set when the receiver, a stage, has ended early. Then `handled` is final. Has the receiver's name, if any.
-    ended_early: OnceBox<Option<Box<str>>>,
-    /// The receiver is a stage, so a removal can stop its progress.
+    /// Set when the receiver has ended early. Then `handled` is final.
+    ended_early: OnceBox<()>,
+    /// The receiver is a stage, so `stops_at` also limits its own progress.
     is_stage: AtomicBool,
-    /// The clock when a group removed the receiver, a stage. Otherwise the highest number. Written by that thread.
-    removed_at: AtomicU64,
+    /// Not 0 if workers finish the receiver's messages. Then `handled` tells how far they have taken them.
+    has_jobs: Count,
+    /// The receiver may miss messages above this number, so no receiver behind it gets them.
+    stops_at: AtomicU64,
 }
 
 impl ProgressCell {
-    pub(crate) fn new(inbox: Arc<Inbox>, handled: u64) -> Arc<Self> {
+    pub(crate) fn new(endpoint: &Endpoint, handled: u64) -> Arc<Self> {
         Arc::new(Self {
-            inbox,
+            inbox: endpoint.inbox.clone(),
+            name: endpoint.name.clone(),
             own: CachePadded::new(OwnProgress {
                 handled: AtomicU64::new(handled),
                 fences: AtomicU8::new(UNWATCHED),
                 vain_fences: Count::default(),
                 ended_early: OnceBox::new(),
                 is_stage: AtomicBool::new(false),
-                removed_at: AtomicU64::new(u64::MAX),
+                has_jobs: Count::default(),
+                stops_at: AtomicU64::new(u64::MAX),
             }),
             waiters: SeqWaiters::default(),
             handled_at_drop: AtomicU64::new(0),
             has_ended_cleanly: AtomicBool::new(false),
+            missed_from: Count::default(),
             handles: Count::default(),
             reported: CachePadded::new(AtomicU64::new(0)),
             next: AtomicU64::new(0),
@@ -140,11 +150,35 @@ impl ProgressCell {
         self.waiters.wake(if seq >= self.inbox.last_seq() { seq.max(ALL_REACHED) } else { seq });
     }
 
-    /// The receiver, a stage, ends early: its progress stays where it is. The clock was read before the call.
-    /// Wakes those who wait for this progress, but not the receivers behind the stage.
-    pub(crate) fn end_early(&self, clock: u64, name: Option<&str>) {
+    /// Workers finish the receiver's messages from now on. A reader learns that with the next publication.
+    pub(in crate::engine::receive) fn begin_jobs(&self) {
+        self.own.has_jobs.set(1);
+    }
+
+    /// A job has ended. Wakes the waiters that it has held back.
+    #[inline]
+    pub(in crate::engine::receive) fn note_end_of_job(&self) {
+        // No barrier: a waiter adds itself before it locks the list of jobs. So it finds the job ended, or this thread,
+        // which has held that lock since, finds the waiter.
+        if self.waiters.has_waiters() {
+            self.wake_waiters(self.before_jobs(self.handled()));
+        }
+    }
+
+    /// Limits a progress to the number before the oldest unfinished job. The progress was read before the call.
+    #[inline]
+    pub(crate) fn before_jobs(&self, passed: u64) -> u64 {
+        if self.own.has_jobs.get() == 0 || passed == u64::MAX {
+            return passed;
+        }
+        self.inbox.unhandled_or_new().oldest_job().map_or(passed, |job| passed.min(job - 1))
+    }
+
+    /// The receiver ends early: its progress stays where it is. The clock was read before the call.
+    /// Wakes those who wait for this progress, but not the receivers behind it.
+    pub(crate) fn end_early(&self, clock: u64) {
         self.publish(self.current(clock, self.inbox.last_seq()));
-        self.own.ended_early.set(Box::new(name.map(Box::from))).ok();
+        self.own.ended_early.set(Box::new(())).ok();
         // No barrier: a waiter adds itself under the list's lock before its last look.
         self.waiters.wake(u64::MAX);
     }
@@ -155,7 +189,7 @@ impl ProgressCell {
         if let Some(unhandled) = self.inbox.unhandled() {
             unhandled.abandon_all();
         }
-        if self.early_end().is_some() {
+        if self.has_ended_early() {
             return;
         }
         // Relaxed: released by `publish`.
@@ -186,34 +220,45 @@ impl ProgressCell {
         self.own.is_stage.load(Relaxed)
     }
 
-    /// A group is about to remove the receiver, a stage. Its progress never passes `clock`, since it misses the
-    /// broadcasts after that.
-    pub(crate) fn set_removed_at(&self, clock: u64) {
-        // Relaxed: see `removed_at`.
-        self.own.removed_at.fetch_min(clock, Relaxed);
+    /// The receiver may miss messages above `seq`: a group is about to remove it, or it refuses them.
+    pub(crate) fn stop_at(&self, seq: u64) {
+        // Relaxed: see `stops_at`.
+        self.own.stops_at.fetch_min(seq, Relaxed);
     }
 
-    /// The clock when a group removed the receiver, a stage.
-    pub(super) fn removed_at(&self) -> Option<u64> {
+    /// The number above which the receivers behind this one get nothing.
+    #[inline]
+    pub(super) fn stops_at(&self) -> Option<u64> {
         // Relaxed: written before the removal was submitted. So it is acquired with each number that a pass has
         // assigned after it has applied the removal.
-        Some(self.own.removed_at.load(Relaxed)).filter(|&clock| clock != u64::MAX)
+        Some(self.own.stops_at.load(Relaxed)).filter(|&clock| clock != u64::MAX)
     }
 
-    /// The name of the receiver, if it was a stage that has ended early.
-    pub(super) fn early_end(&self) -> Option<&Option<Box<str>>> {
-        self.own.ended_early.get()
+    /// A pass has applied the receiver's removal from a group, at this clock.
+    pub(crate) fn note_removal(&self, clock: u64) {
+        self.missed_from.set(clock + 1);
+    }
+
+    /// If `seq` may be a broadcast that the receiver has missed by its removal, returns the first such number. That
+    /// ends with the next message for the receiver, from any source.
+    pub(super) fn missed_from(&self, seq: u64) -> Option<u64> {
+        let first = self.missed_from.get();
+        ((1..=seq).contains(&first) && self.inbox.last_message_seq() < first).then_some(first)
+    }
+
+    pub(super) fn has_ended_early(&self) -> bool {
+        self.own.ended_early.get().is_some()
     }
 
     /// Whether the receiver has handled everything that it was given, or will never handle more.
     pub(crate) fn is_caught_up(&self) -> bool {
         let given = self.inbox.last_seq();
-        self.handled() >= given || self.early_end().is_some()
+        self.before_jobs(self.handled()) >= given || self.has_ended_early()
     }
 
     /// Whether the receiver was given a message that it has not handled, and can still handle.
     pub(crate) fn has_unhandled_message(&self) -> bool {
-        self.handled() < self.inbox.last_message_seq() && self.early_end().is_none()
+        self.before_jobs(self.handled()) < self.inbox.last_message_seq() && !self.has_ended_early()
     }
 
     /// The receiver has found this message and not handled it; with 0, it has found none.
@@ -222,13 +267,14 @@ impl ProgressCell {
         self.next.store(next, Relaxed);
     }
 
-    /// How far the receiver has come. The clock was read first, then `given`.
+    /// How far the receiver has come, whatever jobs are unfinished. The clock was read first, then `given`.
     #[inline]
     pub(crate) fn current(&self, clock: u64, given: u64) -> u64 {
         let handled = self.handled();
-        let is_at_clock = handled >= given && self.early_end().is_none();
+        let is_at_clock = handled >= given && !self.has_ended_early();
         let now = if is_at_clock { handled.max(clock) } else { handled };
-        self.raise_reported(self.removed_at().map_or(now, |removed_at| now.min(removed_at)))
+        let limit = if self.is_stage() { self.stops_at() } else { None };
+        self.raise_reported(limit.map_or(now, |limit| now.min(limit)))
     }
 
     /// How far the receiver has come at least, whatever the clock.
@@ -236,7 +282,7 @@ impl ProgressCell {
     pub(super) fn published(&self) -> u64 {
         let handled = self.handled();
         // Only a removal could make a later reader find less. So no other progress has to be noted as reported.
-        if self.is_stage() { self.current(0, u64::MAX) } else { handled }
+        self.before_jobs(if self.is_stage() { self.current(0, u64::MAX) } else { handled })
     }
 
     /// For statistics, with timestamps: the sequence number of the oldest message that the receiver was given and has
@@ -244,6 +290,9 @@ impl ProgressCell {
     pub(crate) fn oldest_unhandled(&self, inbox: &Inbox) -> Option<u64> {
         let given = inbox.last_seq();
         let handled = self.handled();
+        if self.before_jobs(handled) < handled {
+            return Some(self.before_jobs(handled) + 1);
+        }
         if handled >= given {
             return None;
         }

@@ -1,20 +1,23 @@
-//! Stages: receivers that say themselves what they have handled, and those behind them when one ends too early.
+//! Receivers that say themselves what they have handled, and the early end of a receiver in front of others.
 //!
 //! ```text
 //!   stage      received ──▶ … ──▶ handled(seq) ──▶ its progress
 //!   behind it  gets what the stage has handled; if the stage ends early: a notice, then the end
 //! ```
 //!
-//! A stage ends *early* if it is dropped before it has handled all that its sources have sent, or while it still has a
-//! source. It also ends early before a message that it loses, and at its removal from a group, as soon as it has
-//! handled the messages before that.
-//! Its progress then stays where it is, for ever. A receiver behind it takes what that allows, and looks for
-//! the failure only when it finds nothing more. So it may return nothing else afterwards, and ends.
+//! A receiver ends *early* if it is dropped before it has handled all that its sources have sent, or while it still has
+//! a source. A stage also ends early before a message that it loses, and at its removal from a group, as soon as it has
+//! handled the messages before that. Its progress then stays where it is, for ever. The progress of any other member
+//! goes on after a removal, and only the receivers behind it stop there.
+//!
+//! A receiver behind takes what that allows, and looks for the failure only when it finds nothing more. So it may
+//! return nothing else afterwards, and ends.
 
-use super::Progress;
+use super::{Dependencies, Progress};
 use crate::engine::clock::Seq;
 use crate::engine::driver::AnyReceiver;
 use crate::engine::receive::Receiver;
+use crate::engine::receive::forms::Reader;
 
 impl<T: Send + 'static> Receiver<T> {
     /// Makes this receiver a stage, which says itself what it has handled. Returns its [progress](Progress).
@@ -23,17 +26,9 @@ impl<T: Send + 'static> Receiver<T> {
     /// next is asked for. So a journal can write a whole batch, sync it once, and only then let pass those
     /// [behind](Self::behind) it. [Progress](mod@crate::manual::progress#stages-in-front-of-a-service) has an example.
     ///
-    /// If a stage *ends early*, receivers behind it stay behind it: they receive everything up to the stage's last
-    /// progress, then a notice with a [`StageEnded`](crate::StageEnded), and then they are closed. A stage ends early
-    /// if it is dropped before it has handled all messages, or before it is [closed](Self#closing): messages could
-    /// still come that it would not handle. Receivers behind one that is no stage are free when it is dropped.
-    ///
-    /// A stage also ends early if [`Group::remove`](crate::Group::remove) takes it out of a group, or if it loses a
-    /// message because the message's `clone` has panicked. The stage finds that out when it asks for the next message,
-    /// and ends when it has handled the messages before. It can go on receiving, but its progress stays.
-    ///
-    /// Only a [`Receiver`] can declare what it has handled. If a stage is [merged](Self::merge), [mapped](Self::map) or
-    /// [shared](Self::into_shared), what is behind it gets nothing more.
+    /// Like any receiver, a stage can [end early](Self::behind), which ends the receivers behind it. It also does if it
+    /// loses a message because the message's `clone` has panicked. The stage finds that out when it asks for the next
+    /// message, and ends when it has handled the messages before. It can go on receiving, but its progress stays.
     ///
     /// What was received before the first call counts as handled. A second call changes nothing.
     ///
@@ -50,10 +45,8 @@ impl<T: Send + 'static> Receiver<T> {
             if !dependencies.is_stage() {
                 self.events.runs.losses.first = None;
             }
-            dependencies.declare_stage(last_seq, self.endpoint.name.clone());
-            if dependencies.can_end_early() {
-                self.endpoint.set_stage();
-            }
+            dependencies.declare_stage(last_seq, true);
+            self.endpoint.set_stage();
         }
         self.events.publish_handled();
         progress
@@ -65,41 +58,76 @@ impl<T: Send + 'static> Receiver<T> {
         self.events.dependencies.as_ref().is_some_and(|it| it.is_stage())
     }
 
-    /// Says that this [stage](Self::stage) has handled every message up to `seq`.
+    /// Says that every message up to `seq` is handled, without asking for the next one.
     ///
-    /// Numbers above the last message that was received count as that one. Notices and the clock count as handled with
-    /// the messages before them.
+    /// Call it after the last message that the program wants, or when a collected batch is written. For a
+    /// [stage](Self::stage), nothing else counts. A stage may receive further messages first. So a thread that feeds a
+    /// replica can go on sending, and call this when an acknowledgement arrives.
     ///
-    /// A stage may receive further messages first. So a thread that feeds a replica can go on sending, and call this
-    /// when an acknowledgement arrives.
+    /// Numbers above the last message that was received count as that one, so [`Seq::MAX`] stands for all. Notices and
+    /// the clock count as handled with the messages before them.
     ///
-    /// # Panics
-    ///
-    /// If [`stage`](Self::stage) was not called before. What is behind this receiver may have got the message already.
+    /// ```
+    /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
+    /// let (worker, sent) = (rx.progress(), tx.send_stamped("last job")?);
+    /// let (seq, _) = rx.recv()?;
+    /// rx.handled(seq);
+    /// drop(rx);
+    /// worker.wait_handled(sent)?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn handled(&mut self, seq: Seq) {
+        let last_seq = self.events.last_seq();
+        let Some(dependencies) = &mut self.events.dependencies else { return };
+        if !dependencies.is_stage() && seq < last_seq {
+            return dependencies.publish(seq.get());
+        }
         // First for the last message, which the declaration is compared with.
         self.events.publish_handled();
-        let dependencies = self.events.dependencies.as_mut().filter(|it| it.is_stage());
-        let stage = dependencies.expect("`Receiver::stage` comes first, before others get behind");
-        stage.declare_handled(seq.get());
-        self.events.publish_handled();
+        if let Some(stage) = self.events.dependencies.as_mut().filter(|it| it.is_stage()) {
+            stage.declare_handled(seq.get());
+            self.events.publish_handled();
+        }
     }
 
-    /// The receiver is dropped. If it is a stage, and has not handled everything, those behind it stay there.
-    pub(crate) fn end_stage(&mut self) {
-        if !self.events.dependencies.as_ref().is_some_and(|it| it.can_end_early()) {
+    /// Drops the receiver, and lets the receivers [behind](Self::behind) it go on without it.
+    ///
+    /// They then also get the messages that this one has not handled. What it has returned counts as handled, unless it
+    /// is a [stage](Self::stage).
+    ///
+    /// ```
+    /// let orders = mainspring::Engine::new().group();
+    /// let (mut check, mut desk) = (orders.subscribe(), orders.subscribe());
+    /// desk.behind(&[check.progress()])?;
+    /// check.retire();
+    /// orders.broadcaster().send("unchecked")?;
+    /// assert_eq!(desk.recv()?.1, "unchecked");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn retire(mut self) {
+        self.events.publish_handled();
+        self.events.for_dependencies(Dependencies::retire);
+    }
+
+    /// The receiver is dropped. If it has not handled everything, those behind it stay there.
+    pub(crate) fn end_if_early(&mut self) {
+        let Some(front) = self.events.dependencies.as_ref().filter(|it| it.can_end_early()) else {
             return;
-        }
+        };
+        let is_stage = front.is_stage();
+
         // First the flag and the clock, then the look.
         let has_sources = !(self.endpoint.inbox.takes_no_source() || self.shard.is_poisoned());
         let clock = self.shard.handed_out_to(|| self.endpoint.has_unassigned());
         // The depth does not count what a removed member has yet to find lost.
         let has_unread = self.events.runs.find_run() || self.endpoint.depth() > 0;
-        self.events.publish_handled();
-        if let Some(stage) = &self.events.dependencies
-            && (has_sources || has_unread || stage.has_undeclared() || stage.removed_at().is_some())
+        if is_stage {
+            self.events.publish_handled();
+        }
+        if let Some(front) = &self.events.dependencies
+            && (has_sources || has_unread || front.is_unfinished())
         {
-            stage.end_early(clock);
+            front.end_early(clock);
         }
     }
 }

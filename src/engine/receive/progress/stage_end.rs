@@ -1,19 +1,20 @@
-//! How a stage that ends early is reported to the receivers behind it: a last notice, and then the end.
+//! How an early end is reported to the receivers behind: a last notice, and then the end.
 
 use std::fmt;
 
 use crate::engine::clock::Seq;
 use crate::engine::lane::Notice;
 
-/// The value of the [notice](Notice) that a receiver gets when a stage in front of it has ended too early.
+/// The value of the [notice](Notice) that a receiver gets when a receiver in front of it has ended early.
 ///
-/// [`Receiver::stage`](crate::Receiver::stage) tells when that is so. The receiver closes after the notice, which has
-/// no sequence number of its own, but that of the clock when the stage ended.
+/// [`Receiver::behind`](crate::Receiver::behind) tells when that is so. The notice has no sequence number of its own,
+/// but that of the clock when the other receiver ended.
 ///
-/// Drop the receiver then: while it lives, its senders can still send to it, and block when its lanes are full.
-/// [`Engine::close`](crate::Engine::close) waits for it in vain, and reports what it has not received.
+/// The receiver has closed itself by then, and has lost the unread broadcasts of its groups. So no sender waits for it.
+/// [`into_unread`](crate::Receiver::into_unread) returns the other messages. Until then, or until the drop,
+/// [`Engine::close`](crate::Engine::close) waits for them in vain, and reports them.
 ///
-/// In a chain of stages, the notice names the stage directly in front, which need not be the one that failed first.
+/// In a chain, the notice names the receiver directly in front, which need not be the one that failed first.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -39,12 +40,12 @@ pub struct StageEnded {
 }
 
 impl StageEnded {
-    /// Returns the name of the stage, if it was given one by [`Options::name`](crate::Options::name).
+    /// Returns the name of the receiver that has ended, if it was given one by [`Options::name`](crate::Options::name).
     pub fn name(&self) -> Option<&str> {
         self.name.as_deref()
     }
 
-    /// Returns how far the stage has handled its messages. Nothing above that is received any more.
+    /// Returns how far that receiver has handled its messages. Nothing above that is received any more.
     pub fn handled(&self) -> Seq {
         self.handled
     }
@@ -61,7 +62,7 @@ impl fmt::Display for StageEnded {
     }
 }
 
-/// What a receiver behind a stage still returns, after the stage has ended early.
+/// What a receiver behind another still returns, after that one has ended early.
 pub(crate) struct LastNotice {
     /// None after it was returned.
     notice: Option<Notice>,
@@ -83,7 +84,7 @@ impl LastNotice {
     }
 }
 
-/// The notice of a stage that has ended early.
+/// The notice of a receiver that has ended early.
 pub(crate) fn notice_of_end(name: &Option<Box<str>>, handled: u64) -> Notice {
     Notice::new(StageEnded { name: name.clone(), handled: Seq::new(handled) })
 }

@@ -1,6 +1,6 @@
-//! The waits for a progress that fail if a receiver has ended too early, or has lost the awaited message.
+//! The wait for a progress. It fails if a receiver has ended too early, or has lost the awaited message.
 //!
-//! Such a wait has two parts: until the receiver has passed or taken the message, and until no worker has it as a job.
+//! The wait has two parts: until the receiver has passed or taken the message, and until no worker has it as a job.
 //! `lane/inbox/unhandled.rs` has what the progress cannot tell.
 
 use std::future::poll_fn;
@@ -15,18 +15,18 @@ use crate::engine::wait::{Deadline, Parker};
 use crate::sync::Arc;
 
 impl Progress {
-    /// Waits until the receiver has handled everything up to `seq`, and fails if it was dropped before that.
+    /// Waits until the receiver has handled everything up to `seq`, and fails if that message is lost.
     ///
-    /// Returns how far it has come. Unlike [`wait_for`](Self::wait_for), this tells a worker that is done from one that
-    /// has died. A worker that ends without asking for another message has not handled its last one.
+    /// Returns how far it has come. A worker that ends without asking for another message has not handled its last one,
+    /// unless it has called [`handled`](crate::Receiver::handled).
     ///
-    /// - At a [`SharedReceiver`](crate::SharedReceiver#progress), the call waits until the job `seq` is finished, and
-    ///   fails if its worker has ended before. Other jobs can be unfinished or lost, also earlier ones. Each worker
-    ///   needs a clone of its own.
-    /// - It fails if a member has lost the broadcast `seq`, by its [removal](crate::Group::remove) or by a panic of
-    ///   `clone`. The member finds that out when it reads on, or is dropped. A skipping member may lose any.
-    /// - Of several collected receivers, it leaves out one that was dropped after it had closed and had handled all
-    ///   its messages. At least one has to reach `seq`.
+    /// - A receiver that was dropped after it had closed, and had handled all its messages, has reached each number.
+    /// - The loss of one message fails only the wait for it. A message is lost if its worker ends, a `Kept` sets it
+    ///   aside, a pool takes it back, its `clone` panics, or a group [removes](crate::Group::remove) the receiver. A
+    ///   member finds that out when it reads on, or is dropped. A skipping member may lose any message.
+    /// - After a removal, the call also fails for each later number, until the receiver is sent another message.
+    /// - At a [`SharedReceiver`](crate::SharedReceiver#progress), the call waits only for the job `seq`. Earlier jobs
+    ///   can be unfinished.
     ///
     /// A receiver tells apart 65,536 ranges of lost messages. Beyond that, the call also fails for the numbers between
     /// the oldest ones.
@@ -53,7 +53,9 @@ impl Progress {
     ///
     /// # Deadlocks
     ///
-    /// A receiver of the same thread that has unread messages is waited for without end.
+    /// A receiver that has messages and does not ask for the next is waited for without end. So do not wait for a
+    /// receiver of the same thread. Two threads that wait for each other have to go on receiving meanwhile:
+    /// [`Receiver::catch_up`](crate::Receiver::catch_up) does that.
     pub fn wait_handled(&self, seq: Seq) -> Result<Seq, HandledError> {
         self.wait_with_jobs(seq, None).ok();
         self.handled_up_to(seq)
@@ -68,7 +70,7 @@ impl Progress {
     /// let (worker, seq) = (rx.progress(), tx.send_stamped("job")?);
     /// let timeout = std::time::Duration::from_millis(1);
     /// assert!(worker.wait_handled_timeout(seq, timeout).unwrap_err().is_timeout());
-    /// rx.recv_batch(1, |_, _| ())?;
+    /// rx.handle_batch(1, |_, _| ())?;
     /// assert_eq!(worker.wait_handled_timeout(seq, timeout), Ok(seq));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
@@ -95,7 +97,7 @@ impl Progress {
         })
     }
 
-    /// Waits as a task until the receiver has handled everything up to `seq`, and fails if it was dropped before that.
+    /// Waits as a task until the receiver has handled everything up to `seq`, and fails if that message is lost.
     ///
     /// Returns how far it has come.
     ///
@@ -104,7 +106,7 @@ impl Progress {
     /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
     /// let worker = rx.progress();
     /// let seq = tx.send_stamped_async("job").await?;
-    /// std::thread::spawn(move || rx.recv_batch(1, |_, job| println!("{job}")));
+    /// std::thread::spawn(move || rx.handle_batch(1, |_, job| println!("{job}")));
     /// worker.wait_handled_async(seq).await?;
     /// # Ok::<(), Box<dyn std::error::Error>>(()) })?;
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -129,7 +131,7 @@ impl Progress {
     }
 
     /// Has these waits fail for some numbers, which the progress has not reached.
-    #[cfg(all(feature = "journal", unix))]
+    #[cfg(any(feature = "net", all(feature = "journal", unix)))]
     pub(crate) fn add_lost(&self, seqs: &std::ops::RangeInclusive<u64>) {
         self.receivers
             .iter()
@@ -137,7 +139,8 @@ impl Progress {
     }
 
     fn wait_with_jobs(&self, seq: Seq, deadline: Option<Deadline>) -> Result<(), Unfinished> {
-        self.wait(seq, Until::PassedOrTaken, deadline)?;
+        // One after the other, since progress never falls.
+        self.receivers.iter().try_for_each(|receiver| receiver.wait(seq.get(), deadline))?;
         self.open_jobs(seq).try_for_each(|(shard, mut job)| shard.wait_parking(&mut job, deadline))
     }
 
@@ -157,9 +160,7 @@ impl Progress {
     fn handled_up_to(&self, seq: Seq) -> Result<Seq, HandledError> {
         let worst = self.receivers.iter().map(|receiver| receiver.standing(seq.get())).min();
         match worst.unwrap_or(Standing::Reached(u64::MAX)) {
-            Standing::Failed(handled) | Standing::EndedCleanly(handled) => {
-                Err(HandledError::Ended { handled: Seq::new(handled) })
-            }
+            Standing::Failed(handled) => Err(HandledError::Ended { handled: Seq::new(handled) }),
             Standing::Behind => Err(HandledError::Closed),
             Standing::Reached(handled) => Ok(Seq::new(handled)),
         }
@@ -172,30 +173,33 @@ enum Standing {
     Failed(u64),
     Behind,
     Reached(u64),
-    /// The receiver has ended before that number, which was none of its messages.
-    EndedCleanly(u64),
 }
 
 impl ReceiverProgress {
     fn standing(&self, seq: u64) -> Standing {
         // In the order in which a message goes: the progress passes it, its job ends, and then it may be lost. The end
         // comes first, since the progress is final then.
-        let has_ended = self.cell.early_end().is_some() || self.now() == u64::MAX;
-        let handled = self.handled().max(if self.has_taken(seq) { seq } else { 0 });
+        let has_ended = self.cell.has_ended_early() || self.passed() == u64::MAX;
+        let passed = self.passed_in_life();
+        let handled = self.cell.before_jobs(passed);
         let unhandled = self.cell.inbox.unhandled();
         let is_open = unhandled.is_some_and(|it| it.is_open(seq));
-        match unhandled.and_then(|it| it.lost_from(seq)) {
+        let lost = unhandled.and_then(|it| it.lost_from(seq)).or(self.cell.missed_from(seq));
+
+        // The earlier jobs do not count if they cannot end any more, or have no order with this one.
+        let reached = if has_ended || self.is_shared() { passed } else { handled };
+        match lost {
             Some(first) => Standing::Failed(handled.min(first - 1)),
-            None if handled >= seq && !is_open => Standing::Reached(handled),
-            None if !has_ended || handled >= seq => Standing::Behind,
-            None if self.cell.has_ended_cleanly() => Standing::EndedCleanly(handled),
+            None if is_open => Standing::Behind,
+            None if reached >= seq => Standing::Reached(handled.max(seq)),
+            None if !has_ended => Standing::Behind,
+            None if self.cell.has_ended_cleanly() => Standing::Reached(seq),
             None => Standing::Failed(handled),
         }
     }
 
-    /// Whether the receiver is shared, and has taken each of its messages up to `seq`.
-    pub(super) fn has_taken(&self, seq: u64) -> bool {
-        self.cell.inbox.unhandled().is_some_and(|it| it.has_taken(seq))
+    pub(super) fn is_shared(&self) -> bool {
+        self.cell.inbox.unhandled().is_some_and(Unhandled::has_had_workers)
     }
 }
 

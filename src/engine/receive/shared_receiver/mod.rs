@@ -63,22 +63,22 @@ use work_queue::{WorkQueue, to_outcome};
 /// # Closing
 ///
 /// As for a [`Receiver`](Receiver#closing). The receiver is dropped with the last handle. It passes over
-/// [notices](crate::Notice), also over that of a [stage](Receiver::stage) that has ended early: then it just closes.
+/// [notices](crate::Notice), also over that of an [early end](Receiver::behind) in front of it: then it just closes.
 ///
 /// No call returns `Closed` while a future can still give a message back. Such a message counts as unread, also in the
 /// report of [`Engine::close`](crate::Engine::close).
 ///
 /// # Progress
 ///
-/// The receiver's [progress](Receiver::progress) passes a message when any handle asks for the next, although a worker
-/// may still be busy with it. [`wait_handled`](crate::Progress::wait_handled) also waits for the job itself: until
-/// its worker asks for the next one, or the closure of a batch has returned. It fails if the worker drops its handle
-/// before, or if the thread of a blocking call ends.
+/// A job is unfinished until its worker asks for the next one or calls [`handled`](Self::handled), or until the closure
+/// of [`handle_batch`](Self::handle_batch) has returned. It is lost if the worker drops its handle before, or if the
+/// thread of a blocking call ends. The receiver's [progress](Receiver::progress) stays before the oldest unfinished job.
+/// [`wait_handled`](crate::Progress::wait_handled) waits only for its own job, and fails if that is lost. A topic's
+/// publisher gets a lost job back.
 ///
-/// If the program holds that progress, [`Engine::close`](crate::Engine::close) waits until each worker has asked for
-/// its next message, or has dropped its handle. Give each worker a clone of its own. Only threads that use `recv`,
-/// `recv_timeout` or `messages` are told apart when they share one handle. Each of these finishes only its own job.
-/// Among tasks on one handle, the next call of one counts as the end of another one's job.
+/// If the program holds that progress, or the receiver is a topic's, [`Engine::close`](crate::Engine::close) waits for
+/// the unfinished jobs. Give each worker a clone of its own. Only threads that use the blocking calls are told apart
+/// when they share one handle. Among tasks on one handle, the next call of one counts as the end of another one's job.
 ///
 /// # Cancel safety
 ///
@@ -197,6 +197,23 @@ impl<T: Send + 'static> SharedReceiver<T> {
         SharedMessages { receiver: self }
     }
 
+    /// Says that this worker has handled the jobs of its last call up to `seq`, without asking for the next one.
+    ///
+    /// ```
+    /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
+    /// let (workers, sent) = (rx.progress(), tx.send_stamped("last job")?);
+    /// let worker = rx.into_shared();
+    /// worker.handled(worker.recv()?.0);
+    /// drop(worker);
+    /// workers.wait_handled(sent)?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn handled(&self, seq: Seq) {
+        if let Some((jobs, worker)) = self.as_worker() {
+            jobs.finish_up_to(seq, worker);
+        }
+    }
+
     /// Returns the address of the receiver, by which senders can be made for it.
     pub fn address(&self) -> Address<T> {
         self.queue.address.clone()
@@ -261,8 +278,13 @@ impl<T: Send + 'static> SharedReceiver<T> {
 
     #[inline(always)]
     fn begin_job(&self, seq: Seq, kind: CallKind) {
+        self.begin_job_of_batch(seq, seq, kind);
+    }
+
+    #[inline(always)]
+    fn begin_job_of_batch(&self, seq: Seq, first: Seq, kind: CallKind) {
         if let Some((jobs, worker)) = self.as_worker() {
-            jobs.begin(seq, worker, kind == CallKind::Thread);
+            jobs.begin(seq, first, worker, kind == CallKind::Thread);
         }
         // For a close, the message counts as received only now.
         self.queue.address.shard.notify_drain();
@@ -270,10 +292,8 @@ impl<T: Send + 'static> SharedReceiver<T> {
 
     #[inline(always)]
     fn finish_job(&self) {
-        if let Some((jobs, worker)) = self.as_worker()
-            && jobs.finish_last(worker)
-        {
-            self.queue.address.shard.notify_drain();
+        if let Some((jobs, worker)) = self.as_worker() {
+            jobs.finish_last(worker);
         }
     }
 
@@ -335,10 +355,8 @@ impl<T: Send + 'static> Drop for SharedReceiver<T> {
         if let Some(call) = &mut self.stream {
             call.abandon(&self.queue);
         }
-        if let Some((jobs, worker)) = self.as_worker()
-            && jobs.list().remove_handle(worker.handle)
-        {
-            self.queue.address.shard.notify_drain();
+        if let Some((jobs, worker)) = self.as_worker() {
+            jobs.remove_handle(worker.handle);
         }
     }
 }

@@ -64,7 +64,8 @@ impl<T: Send + 'static> WorkQueue<T> {
     pub(super) fn new(mut receiver: Receiver<T>) -> Arc<Self> {
         receiver.waiter.restart();
         receiver.events.runs.release_slots();
-        receiver.endpoint.share();
+        let jobs = receiver.follow_jobs();
+        receiver.endpoint.share(jobs);
         // For a close, only the jobs count from now on.
         receiver.shard.notify_drain();
         Arc::new(Self { address: receiver.address(), state: Mutex::new(QueueState::new(receiver)) })
@@ -357,9 +358,9 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
 
     /// Notes a message as unfinished, before the next look moves the progress past it.
     #[inline(always)]
-    fn open_job(&self, found: &Outcome<T>) {
+    fn open_job(&mut self, found: &Outcome<T>) {
         if let (Some(jobs), Ok((seq, _))) = (self.queue.address.endpoint.jobs.get(), found) {
-            jobs.open(*seq);
+            self.receiver().open_job(jobs, *seq);
         }
     }
 

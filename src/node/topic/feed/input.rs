@@ -67,7 +67,7 @@ impl<T: Message> Input<T> {
         if self.is_replaying() {
             return Ok(self.try_lend(take));
         }
-        match self.member.recv_batch_ref_async(MESSAGES, take).await {
+        match self.member.handle_batch_ref_async(MESSAGES, take).await {
             // Fewer messages than asked for are all that there are.
             Ok(taken) => Ok(taken == MESSAGES),
             Err(RecvError::Notice) => Ok(self.member.try_recv_event().is_ok()),
@@ -84,7 +84,7 @@ impl<T: Message> Input<T> {
             take(seq, &message);
             return true;
         }
-        match self.member.try_recv_batch_ref(MESSAGES, take) {
+        match self.member.try_handle_batch_ref(MESSAGES, take) {
             Ok(_) => true,
             Err(TryRecvError::Notice) => self.member.try_recv_event().is_ok(),
             Err(_) => false,
@@ -106,7 +106,7 @@ impl<T: Message> Input<T> {
                     self.added_bytes += size;
                 }
             };
-            match self.member.recv_batch_ref_async(MESSAGES, keep).await {
+            match self.member.handle_batch_ref_async(MESSAGES, keep).await {
                 Ok(_) => {}
                 Err(RecvError::Notice) => drop(self.member.try_recv_event()),
                 Err(RecvError::Closed) => pending().await,

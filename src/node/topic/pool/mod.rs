@@ -69,7 +69,7 @@ pub(super) struct Limits {
 /// How the messages of the topic's group reach the pool.
 #[derive(Default)]
 pub(super) struct Inlets {
-    /// The pool's member of the group, while a worker is active or the pool lingers.
+    /// The pool's member of the group, until the pool is closed or forgotten.
     pub(super) member: Option<Address<()>>,
     /// That member, and former ones whose feeders may still run.
     pub(super) receivers: Vec<(Address<()>, Progress)>,
@@ -96,6 +96,8 @@ struct State {
     last_end: Option<(NodeId, Ended)>,
     /// Set while the pool keeps its jobs for a worker that has yet to come.
     lingering: Option<Period>,
+    /// Set while the pool has no worker after that time. Its drop ends the timer that would forget the pool.
+    absence: Option<oneshot::Sender<()>>,
     /// The node leaves, or the engine is closed.
     is_closed: bool,
     /// Each worker has to end at once, for this reason.
@@ -118,6 +120,8 @@ pub(super) struct Orphans {
     pub(super) jobs: Vec<Job>,
     /// The node of the last worker, and the reason of its end.
     pub(super) last_end: Option<(NodeId, Ended)>,
+    /// The jobs have come when the pool did not linger any more.
+    pub(super) were_missed: bool,
 }
 
 impl Pool {
@@ -171,6 +175,7 @@ impl Pool {
         let profile = Profile { prefetch: profile.prefetch.clamp(1, PREFETCH_MAX), ..profile };
         self.change(|state| {
             state.stop_lingering();
+            state.absence = None;
             let duty = state.aborted.map_or(Duty::Active, Duty::Ended);
             state.schedule.join(Worker::new(id, profile, duty));
         });
@@ -202,13 +207,30 @@ impl Pool {
     /// Keeps the jobs for a new worker from now on, unless that is of no use.
     pub(super) fn begin_lingering(&self) -> Option<Period> {
         let mut state = self.state.lock();
-        let lingers = !self.limits.linger.is_zero() && state.takes_workers();
-        state.lingering = lingers.then(|| Period(unique_id()));
+        state.lingering = state.takes_workers().then(|| Period(unique_id()));
         state.lingering
     }
 
     pub(super) fn lingering(&self) -> Option<Period> {
         self.state.lock().lingering
+    }
+
+    /// Makes a pool absent that has no worker, and does not linger. The result is ready when that ends.
+    pub(super) fn begin_absence(&self) -> Option<oneshot::Receiver<()>> {
+        let mut state = self.state.lock();
+        if state.absence.is_some()
+            || state.lingering.is_some()
+            || !state.schedule.workers().is_empty()
+        {
+            return None;
+        }
+        let (absence, ended) = oneshot::channel();
+        state.absence = Some(absence);
+        Some(ended)
+    }
+
+    pub(super) fn is_absent(&self) -> bool {
+        self.state.lock().absence.is_some()
     }
 
     /// The draining workers get only the jobs that the pool has by now.
@@ -256,7 +278,8 @@ impl Pool {
         let state = &mut *self.state.lock();
         let jobs =
             if state.lingering.is_none() { state.schedule.take_orphans() } else { return None };
-        (!jobs.is_empty()).then(|| Orphans { jobs, last_end: state.last_end.clone() })
+        let were_missed = state.absence.is_some();
+        (!jobs.is_empty()).then(|| Orphans { jobs, last_end: state.last_end.clone(), were_missed })
     }
 
     /// These orphans are reported.

@@ -1,6 +1,6 @@
 //! `Feeder`: the task that moves messages from the topic's group into a pool.
 //!
-//! A worker may join a pool that has left the group while the last one still drains. The pool then joins the group
+//! A worker may join a pool that was forgotten while its feeder still runs. The pool then joins the group
 //! again, and the new feeder begins when the old one has ended.
 
 use std::pin::pin;

@@ -138,7 +138,7 @@ async fn take<T: Message>(
     batch: &mut Vec<(Seq, Option<T>)>,
 ) -> Option<()> {
     let keep: Visit<'_, T> = &mut |seq, message| batch.push((seq, try_clone(message)));
-    match member.recv_batch_ref_async(max, keep).await {
+    match member.handle_batch_ref_async(max, keep).await {
         Ok(_) => Some(()),
         Err(RecvError::Notice) => member.try_recv_event().ok().map(drop),
         Err(RecvError::Closed) => None,
@@ -158,7 +158,7 @@ impl<T: Message, U: Wrap<T>> Drop for Forwarder<T, U> {
             self.member.address().set_internal();
         } else {
             let mut keep = |seq, message: &T| self.batch.push((seq, try_clone(message)));
-            while self.member.try_recv_batch_ref(MESSAGES, &mut keep as Visit<'_, T>).is_ok() {}
+            while self.member.try_handle_batch_ref(MESSAGES, &mut keep as Visit<'_, T>).is_ok() {}
             self.forward();
             self.member.handled(Seq::MAX);
         }

@@ -95,7 +95,7 @@ impl<T: Message> JobReader for Receiver<T> {
                 Ok(followers) => {
                     let count = followers.min(max - jobs.len());
                     let keep: Visit<'_, T> = &mut |seq, it| add_job(topic, jobs, seq, it, None);
-                    self.try_recv_batch_ref(count, keep).ok();
+                    self.try_handle_batch_ref(count, keep).ok();
                 }
                 Err(TryRecvError::Notice) => drop(self.try_recv_event()),
                 Err(_) => break,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::node::codec::Message;
+use crate::node::core::Core;
 use crate::node::topic::state::TopicState;
 use crate::sync::{Waiting, block_on_timeout};
 use crate::{
@@ -66,6 +67,9 @@ impl<T: Message> Call<'_, T> {
     /// Sends a value; waits until there is a subscriber, and while the lane is full.
     #[inline(always)]
     pub(super) fn send(mut self, key: Option<u64>, mut value: T) -> Result<(), SendError<T>> {
+        if !self.topic.core.start_up.is_over() {
+            wait_for_members(&self.topic.core);
+        }
         loop {
             match self.offer(key, value) {
                 Err(error) if error.reason == Reason::NoMember => value = error.value,
@@ -77,6 +81,18 @@ impl<T: Message> Call<'_, T> {
 
     /// Sends a value, which stays in its place while the task waits for a subscriber or a free slot.
     pub(super) async fn send_async(
+        self,
+        key: Option<u64>,
+        value: &mut Option<T>,
+    ) -> Result<(), SendError<T>> {
+        let start_up = &self.topic.core.start_up;
+        if !start_up.is_over() && start_up.holds_back() {
+            start_up.released().await;
+        }
+        self.send_to_any(key, value).await
+    }
+
+    async fn send_to_any(
         mut self,
         key: Option<u64>,
         value: &mut Option<T>,
@@ -99,10 +115,18 @@ impl<T: Message> Call<'_, T> {
             Ok(()) => return Ok(()),
             Err(error) => Some(error.into_inner()),
         };
-        match block_on_timeout(timeout, self.send_async(None, &mut value)) {
+        match block_on_timeout(timeout, self.send_to_any(None, &mut value)) {
             Some(sent) => Ok(sent?),
             None => Err(SendTimeoutError::Timeout(value.expect("a wait leaves the value"))),
         }
+    }
+}
+
+/// Blocks until a node that has just started has the subscriptions of its members, unless that would stop the node.
+#[cold]
+fn wait_for_members(core: &Core) {
+    if core.start_up.holds_back() && !core.port.is_blocked_by_caller() {
+        core.start_up.released().wait();
     }
 }
 
@@ -127,7 +151,13 @@ fn fill<T: Message>(
     key: Option<u64>,
     value: T,
 ) -> Result<(), SendError<T>> {
-    match (slot, topic.presence.hold(&topic.group)) {
+    // Before the send: if the start-up is over by then, the message finds all subscribers.
+    let is_early = !topic.core.start_up.is_over();
+    let subscriber = topic.presence.hold(&topic.group);
+    if is_early && subscriber.is_some() && slot.is_ok() {
+        topic.core.start_up.note_send();
+    }
+    match (slot, subscriber) {
         (Ok(FreeSlot::Own(permit)), Some(_guard)) => {
             key.inspect(|&key| permit.set_key(key));
             permit.send(value)

@@ -16,6 +16,7 @@ use super::state::TopicState;
 use crate::engine::key_hash::hash;
 use crate::engine::refuse_clone;
 use crate::node::codec::Message;
+use crate::node::connect::ask_for_subscriptions;
 use crate::{Broadcaster, SendError, SendTimeoutError, TrySendError};
 use call::{Call, Handle};
 
@@ -24,6 +25,11 @@ use call::{Call, Handle};
 ///
 /// A [`Broadcaster`] also accepts a message if there is no subscriber. A publisher waits for one, or gives the message
 /// back. That also holds if the last subscriber on another node goes at the moment of the call.
+///
+/// On a node that has just started, `send`, `send_async` and their keyed forms first wait until the members have stated
+/// their subscriptions. So a subscriber that was running before gets each message. That wait ends three seconds after
+/// the node's start at the latest. If any call may have missed such a subscriber, [`Node::leave`](crate::node::Node::leave)
+/// returns false.
 ///
 /// A publisher is not `Clone`, since it owns a lane. [`into_shared`](Self::into_shared) gives a handle whose clones
 /// have one order and one capacity, and [`new_lane`](Self::new_lane) gives a further publisher.
@@ -48,6 +54,9 @@ pub struct Publisher<T: Message> {
 
 impl<T: Message> Publisher<T> {
     pub(super) fn new(topic: Arc<TopicState>) -> Self {
+        if topic.core.start_up.begin_asking() {
+            topic.core.tasks.spawn(ask_for_subscriptions(topic.core.clone()));
+        }
         Self { broadcaster: topic.group.cast().broadcaster(), topic }
     }
 

@@ -65,8 +65,8 @@ impl TopicOptions<'_> {
     ///
     /// # Errors
     ///
-    /// If the name or the capacity is not valid, the name has other types or is a topic on this node, a setting is one
-    /// [for topics only](TopicError::Options), or the node has left.
+    /// If the name or the capacity is not valid, the name has other types or settings or is a topic on this node, a
+    /// setting is one [for topics only](TopicError::Options), or the node has left.
     pub fn open_service<Q: Message, A: Message>(
         self,
         name: &str,
@@ -83,15 +83,20 @@ impl TopicOptions<'_> {
     ///
     /// # Errors
     ///
-    /// If a name or the capacity is not valid, the name has other types or is a topic on this node, a setting is one
-    /// [for topics only](TopicError::Options), or the node has left.
+    /// If a name or the capacity is not valid, the name has other types or settings or is a topic on this node, a
+    /// setting is one [for topics only](TopicError::Options), or the node has left.
     pub fn open_service_with<Q: Message, A: Message>(
         self,
         name: &str,
         codec: impl Codec<Q> + Codec<A> + Clone,
     ) -> Result<Service<Q, A>, TopicError> {
         let requests = Encoding::named(codec.clone()).ok_or(TopicError::Name)?;
-        Service::open(self, name, requests, Encoding::named(codec).ok_or(TopicError::Name)?)
+        Service::open(
+            self.with_codec(),
+            name,
+            requests,
+            Encoding::named(codec).ok_or(TopicError::Name)?,
+        )
     }
 }
 

@@ -1,21 +1,23 @@
 //! The life of a pool in its topic.
 //!
 //! ```text
-//!   a worker is active ──the last one drains or is lost──▶ the pool lingers ──its time is up──▶ it leaves the group
-//!           ▲                                                     │
-//!           └──────────────────── a worker joins ─────────────────┘
+//!   a worker is active ──the last one goes──▶ it lingers ──its time is up──▶ it is absent ──an hour──▶ it is forgotten
+//!           ▲                                     │                               │
+//!           └──────────── a worker joins ─────────┴───────────────────────────────┘
 //! ```
 //!
 //! A pool that lingers stays a member of the group, so its jobs wait under the usual backpressure. Its time begins when
-//! the last draining worker has gone. After that time, its jobs are undelivered.
+//! the last draining worker has gone. After that time, its jobs are undelivered. An absent pool is still a member, but
+//! reports each job at once.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::TopicState;
 use crate::engine::Selectable;
+use crate::node::event::Event;
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
 use crate::node::topic::feed::Slow;
@@ -25,6 +27,8 @@ use crate::node::topic::reports::Reporter;
 
 /// The default of how many jobs may wait for a worker.
 const POOL_CAPACITY: usize = 1024;
+/// For how long a topic reports the jobs that an absent pool misses.
+const ABSENCE_MAX: Duration = Duration::from_secs(3600);
 
 impl TopicState {
     /// Returns the pool of this name.
@@ -41,13 +45,8 @@ impl TopicState {
 
     fn limits_of(&self, pool: &str) -> Limits {
         let (settings, policy) = (&self.settings, &self.settings.policy);
-        let linger = if self.is_service() {
-            Duration::ZERO
-        } else if policy.required_pools.iter().any(|name| name == pool) {
-            Duration::MAX
-        } else {
-            policy.linger
-        };
+        let is_required = policy.required_pools.iter().any(|name| name == pool);
+        let linger = if is_required { Duration::MAX } else { policy.linger };
         Limits {
             jobs: settings.capacity.unwrap_or(POOL_CAPACITY),
             bytes: settings.capacity_bytes,
@@ -68,18 +67,48 @@ impl TopicState {
         let active = pool.count_active();
         self.subscriber_count.add_workers(active as isize - before as isize);
 
-        let period = (before > 0 && active == 0).then(|| pool.begin_lingering()).flatten();
-        let leaves = pool.is_closed() || active == 0 && pool.lingering().is_none();
-        if let Some(member) = inlets.member.take_if(|_| leaves) {
+        let lingers = before > 0 && active == 0 && !self.is_service();
+        let period = lingers.then(|| pool.begin_lingering()).flatten();
+        if let Some(member) = inlets.member.take_if(|_| pool.is_closed()) {
             self.dismiss_member(&member);
-        } else if let (Some(member), Some(_)) = (&inlets.member, period) {
-            self.group.set_selectable(member, Selectable::AsFallback);
+        } else if let Some(member) = inlets.member.as_ref().filter(|_| active == 0) {
+            let takes_jobs = pool.lingering().is_some();
+            self.group.set_selectable(
+                member,
+                if takes_jobs { Selectable::AsFallback } else { Selectable::Never },
+            );
         }
+        let is_member = inlets.member.is_some();
         drop(inlets);
 
         period.into_iter().for_each(|period| self.linger(pool, period));
         self.give_up_orphans(pool);
+        if let Some(ended) = is_member.then(|| pool.begin_absence()).flatten() {
+            let (topic, pool) = (self.this.clone(), Arc::downgrade(pool));
+            self.core.tasks.spawn(async move {
+                if timeout(ABSENCE_MAX, ended).await.is_err()
+                    && let Some((topic, pool)) = topic.upgrade().zip(pool.upgrade())
+                {
+                    topic.forget_pool(&pool);
+                }
+            });
+        }
         self.count_subscribers();
+    }
+
+    /// Takes a pool without an active worker out of the group. False if it has one, or is no member.
+    pub(in crate::node::topic) fn forget_pool(&self, pool: &Arc<Pool>) -> bool {
+        let mut inlets = pool.inlets.lock();
+        let Some(member) = inlets.member.take_if(|_| pool.count_active() == 0) else {
+            return false;
+        };
+        self.dismiss_member(&member);
+        pool.lingering().into_iter().for_each(|period| pool.end_lingering(period));
+        drop(inlets);
+
+        self.give_up_orphans(pool);
+        self.core.tell(&Event::PoolForgotten { topic: self.name.clone(), pool: pool.name.clone() });
+        true
     }
 
     /// Starts the task that ends a time without an active worker. A node that leaves waits for it.
@@ -110,11 +139,15 @@ impl TopicState {
 
     /// Gives up the jobs of a pool that has no worker, and does not linger. Returns how many there were.
     pub(in crate::node::topic) fn give_up_orphans(&self, pool: &Pool) -> usize {
-        let Some(Orphans { jobs, last_end }) = pool.take_orphans() else { return 0 };
-        let (node, reason) = last_end.unwrap_or_else(|| (self.core.id.clone(), Ended::Left));
+        let Some(Orphans { jobs, last_end, were_missed }) = pool.take_orphans() else { return 0 };
+        let (node, ended) = last_end.unwrap_or_else(|| (self.core.id.clone(), Ended::Left));
+        let reason = match were_missed {
+            true => Undeliverable::NoWorker { pool: pool.name.clone() },
+            false => Undeliverable::Ended(ended),
+        };
         let tags: Vec<_> = jobs.iter().map(|job| job.tag).collect();
         let error = if pool.is_closed() { AskError::Left } else { AskError::NoServer };
-        self.give_up(jobs, &node, &Undeliverable::Ended(reason), &error);
+        self.give_up(jobs, &node, &reason, &error);
         pool.settle(&tags);
         tags.len()
     }

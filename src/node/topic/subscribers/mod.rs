@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::oneshot;
 
 use super::local::Local;
-use super::pool::WorkerHandle;
+use super::pool::{Pool, WorkerHandle};
 use super::presence::is_subscriber;
 use super::remote::{Command, Remote};
 use super::state::TopicState;
@@ -39,6 +39,10 @@ pub struct Subscriber<T> {
 impl TopicState {
     /// Waits until the links and the pools have settled what was sent by now.
     pub(super) fn flush(&self) -> Waiting<()> {
+        self.flush_with(self.all_pools())
+    }
+
+    fn flush_with(&self, pools: Vec<Arc<Pool>>) -> Waiting<()> {
         self.group.assign_sent();
         let remotes = self.remotes.lock().clone();
         let wait_for = |remote: &Arc<Remote>| {
@@ -47,8 +51,8 @@ impl TopicState {
             wait
         };
         let waits: Vec<_> = remotes.iter().map(wait_for).collect();
-        let pools = self.all_pools().into_iter();
-        let pools: Vec<_> = pools.map(|pool| pool.flush(self.core.engine.clock())).collect();
+        let pools: Vec<_> =
+            pools.into_iter().map(|pool| pool.flush(self.core.engine.clock())).collect();
         Waiting::new(async move {
             for pool in pools {
                 pool.await;
@@ -135,6 +139,26 @@ impl AnyTopic for TopicState {
         closed
     }
 
+    fn send_rest(&self) -> Waiting<()> {
+        if self.is_service() {
+            return Waiting::new(async {});
+        }
+        let remotes = self.remotes.lock().clone();
+        let is_served_there = |pool: &Arc<Pool>| {
+            remotes.iter().filter_map(|it| it.worker.as_ref()).any(|it| Arc::ptr_eq(&it.pool, pool))
+        };
+        let pools: Vec<_> = self.all_pools().into_iter().filter(is_served_there).collect();
+
+        // The workers on other nodes get the jobs of those on this one.
+        let locals = self.locals.lock().clone();
+        for local in
+            locals.iter().filter(|it| it.worker().is_some_and(|it| is_served_there(&it.pool)))
+        {
+            self.end_subscription(local.member.id(), Ended::Dropped);
+        }
+        self.flush_with(pools)
+    }
+
     fn end_links(&self, at_once: bool) {
         let command = if at_once { Command::End } else { Command::Stop };
         // A worker goes on until its pool has finished.
@@ -162,6 +186,14 @@ impl AnyTopic for TopicState {
         let has_sender = Arc::strong_count(&self.group.state) > 2;
         let retains = !self.settings.is_temporary && self.messages.retains_any();
         !has_sender && !retains && self.group.is_empty() && !self.messages.has_receiver_of_reports()
+    }
+
+    fn count_absent_pools(&self) -> usize {
+        self.all_pools().iter().filter(|pool| pool.is_absent()).count()
+    }
+
+    fn forget_absent_pools(&self) {
+        self.all_pools().iter().for_each(|pool| _ = self.forget_pool(pool));
     }
 
     fn assign_sent(&self) {

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use tokio::sync::Notify;
 
 use crate::Seq;
-use crate::engine::Outcome;
 use crate::node::link::Incoming;
+use crate::node::reason::Ended;
 use crate::node::topic::loss::{Undeliverable, recall_cause};
 use crate::sync::Mutex;
 
@@ -33,22 +33,16 @@ impl SharedReceipts {
 /// What a subscriber says of a single message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
+    /// One of the threads that share a worker has begun the job. This verdict is not the last.
+    Running,
     Finished,
+    /// The thread that had the message has ended.
+    Abandoned,
     SetAside,
     /// Its receiver has dropped the recalled message.
     PassedOver,
     /// The publisher is to repeat the job.
     GivenBack,
-}
-
-impl From<Outcome> for Verdict {
-    fn from(outcome: Outcome) -> Self {
-        match outcome {
-            Outcome::Handled => Self::Finished,
-            Outcome::GivenUp | Outcome::Refused => Self::SetAside,
-            Outcome::Recalled => Self::PassedOver,
-        }
-    }
 }
 
 /// A refused message of unknown origin. Unless a link finds it among its own, it was sent on this node.
@@ -91,6 +85,11 @@ pub(super) struct Receipts {
     /// ones, or it would not have sent the later jobs. So nothing piles up behind a job that hangs.
     prefetch: Option<usize>,
     recent: VecDeque<u64>,
+    /// The jobs that run on the threads of a shared worker, the most that there have been, and how many the present
+    /// stream has told.
+    running: BTreeSet<Seq>,
+    running_max: usize,
+    told_running: Option<usize>,
 }
 
 /// Messages with adjacent indices and adjacent numbers.
@@ -156,6 +155,13 @@ impl Receipts {
             }
             return false;
         };
+        if outcome == Verdict::Running {
+            self.running.insert(seq);
+            self.running_max = self.running_max.max(self.running.len());
+            return true;
+        }
+
+        self.running.remove(&seq);
         let offset = seq.get() - self.runs[at].seq;
         let index = self.runs[at].index + offset;
         if self.prefetch.is_some() {
@@ -165,14 +171,19 @@ impl Receipts {
             Verdict::Finished => self.tell(index, None),
             Verdict::SetAside => self.tell(index, Some(Undeliverable::SetAside.to_wire())),
             Verdict::GivenBack => self.tell(index, Some(Undeliverable::GivenBack.to_wire())),
-            Verdict::PassedOver => {}
+            Verdict::Abandoned => {
+                self.tell(index, Some(Undeliverable::Ended(Ended::Dropped).to_wire()));
+            }
+            Verdict::Running | Verdict::PassedOver => {}
         }
         true
     }
 
     /// Whether a worker's job has no verdict yet, and is of this link or may be of the run that waits for its numbers.
     pub(super) fn awaits_verdict(&self, seq: Seq) -> bool {
-        let is_new = |early: &Vec<(Seq, Verdict)>| early.iter().all(|(other, _)| *other != seq);
+        let is_new = |early: &Vec<(Seq, Verdict)>| {
+            early.iter().all(|&(other, verdict)| other != seq || verdict == Verdict::Running)
+        };
         self.find_run(seq).is_some()
             || seq > self.run_above && self.early.as_ref().is_some_and(is_new)
     }
@@ -209,8 +220,8 @@ impl Receipts {
 
         let Some(prefetch) = self.prefetch else { return };
         self.recent.push_back(index);
-        // The prefetch alone would do. The rest is a margin.
-        if self.recent.len() > 2 * prefetch
+        // The publisher sends no more ahead than these two allow. The rest is a margin.
+        if self.recent.len() > 2 * (prefetch + self.running_max)
             && let Some(heard) = self.recent.pop_front()
         {
             self.rejected.remove(&heard);
@@ -232,8 +243,17 @@ impl Receipts {
         let passed = self.runs.front().map_or(self.placed, |run| run.index);
         self.finished = self.finished.split_off(&passed);
 
-        // A rejection comes before the acknowledgement that covers it.
+        while self.running.first().is_some_and(|&seq| seq <= progress) {
+            self.running.pop_first();
+        }
+
+        // This count comes first. If it falls, the end of a job must not give the worker credit twice.
         let mut news = Vec::new();
+        let running = self.running.len();
+        if self.running_max > 0 && self.told_running.replace(running) != Some(running) {
+            news.extend(Incoming::running(running as u64));
+        }
+        // A rejection comes before the acknowledgement that covers it.
         for index in self.untold.drain(..) {
             if let Some(cause) = self.rejected.get(&index) {
                 news.extend(Incoming::rejected(index, cause));
@@ -264,6 +284,7 @@ impl Receipts {
             None => self.rejected.keys().chain(&self.finished).copied().collect(),
         };
         self.acknowledged = 0;
+        self.told_running = None;
     }
 
     /// Whether the present stream has yet to acknowledge a message.

@@ -84,10 +84,10 @@ fn a_job_is_lost_with_a_thread_that_has_only_borrowed_the_handle() {
 #[test]
 fn a_job_of_a_batch_is_handled_when_its_closure_has_returned() {
     let (progress, [worker, failing]) = queue(&Engine::new(), 2);
-    worker.recv_batch(1, |_, _| ()).unwrap();
+    worker.handle_batch(1, |_, _| ()).unwrap();
     assert_eq!(outcome(&progress, 1), Ok(()));
     drop(worker);
-    catch_unwind(AssertUnwindSafe(|| failing.recv_batch(1, |_, _| panic!("in a job"))))
+    catch_unwind(AssertUnwindSafe(|| failing.handle_batch(1, |_, _| panic!("in a job"))))
         .unwrap_err();
     drop(failing);
     assert_eq!([1, 2].map(|job| outcome(&progress, job)), [Ok(()), ended_at(1)]);
@@ -145,7 +145,7 @@ fn a_broadcast_whose_clone_panics_is_not_handled() {
     let progress = member.progress();
     assert!(feed.send_batch([Fragile(true), Fragile(false)]).is_ok());
     assert!(catch_unwind(AssertUnwindSafe(|| member.recv())).is_err());
-    member.recv_batch(1, |_, _| ()).unwrap();
+    member.handle_batch(1, |_, _| ()).unwrap();
     assert_eq!([1, 2].map(|number| outcome(&progress, number)), [ended_at(0), Ok(())]);
 }
 
@@ -165,7 +165,7 @@ fn a_collection_leaves_out_only_a_worker_that_has_ended_cleanly() {
 
         quotes.send_stamped(2).unwrap();
         assert_eq!(outcome(&both, 2), expected.and(Err(Timeout)));
-        feed.recv_batch(1, |_, _| ()).unwrap();
+        feed.handle_batch(1, |_, _| ()).unwrap();
         assert_eq!(outcome(&both, 2), expected);
         assert!(matches!(outcome(&alone, 2), Err(Ended { .. })));
     }

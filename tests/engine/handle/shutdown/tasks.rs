@@ -69,7 +69,10 @@ fn a_wait_fails_if_one_worker_dies_before_it_has_handled_the_message() {
     let both: Progress = [first.progress(), second.progress()].into_iter().collect();
     let sent = [to_second.send_stamped(1), to_first.send_stamped(2), to_second.send_stamped(3)];
     assert_eq!(sent, [1, 2, 3].map(|number| Ok(seq(number))));
-    assert_eq!((first.recv_batch(1, |_, _| ()), second.recv_batch(1, |_, _| ())), (Ok(1), Ok(1)));
+    assert_eq!(
+        (first.handle_batch(1, |_, _| ()), second.handle_batch(1, |_, _| ())),
+        (Ok(1), Ok(1))
+    );
     drop(first);
 
     poll_until_asleep(&mut Box::pin(both.wait_handled_async(seq(3))), &counter().0);

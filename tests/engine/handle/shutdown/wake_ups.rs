@@ -55,7 +55,7 @@ fn for_each_receiver(test: fn(&Engine, Receiver<u32>)) {
 #[test]
 fn the_last_message_wakes_a_close() {
     for_each_receiver(|engine, mut rx| assert_wakes(engine, || (rx.recv(), rx.recv())));
-    for_each_receiver(|engine, mut rx| assert_wakes(engine, || rx.recv_batch(2, |_, _| ())));
+    for_each_receiver(|engine, mut rx| assert_wakes(engine, || rx.handle_batch(2, |_, _| ())));
     for_each_receiver(|engine, mut rx| {
         rx.recv().unwrap();
         let lent = rx.recv_ref().unwrap();

@@ -46,7 +46,7 @@ proptest! {
                 },
                 _ if batch % 2 == 0 => senders[place] = None,
                 _ => {
-                    all.try_recv_batch(batch, |seq, value| got.push((seq, value))).ok();
+                    all.try_handle_batch(batch, |seq, value| got.push((seq, value))).ok();
                 }
             }
             if let Some((seq, _)) = got.last() {
@@ -56,7 +56,7 @@ proptest! {
         }
         drop(senders);
         engine.run_until_idle();
-        while all.recv_batch(batch, |seq, value| got.push((seq, value))).is_ok() {
+        while all.handle_batch(batch, |seq, value| got.push((seq, value))).is_ok() {
             engine.run_until_idle();
         }
         let numbers: Vec<u64> = got.iter().map(|(seq, _)| seq.get()).collect();

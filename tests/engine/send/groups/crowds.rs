@@ -32,7 +32,7 @@ fn a_merge_finds_the_next_broadcast_of_groups_that_have_become_quiet() {
     let mut merge = Merge::new(feeds.iter().map(|feed| feed.group().subscribe())).unwrap();
     for feed in &mut feeds {
         (0..5).for_each(|quote| feed.send(quote).unwrap());
-        assert_eq!(merge.try_recv_batch(9, |_, _| ()), Ok(5));
+        assert_eq!(merge.try_handle_batch(9, |_, _| ()), Ok(5));
     }
     (0..2_000).for_each(|_| _ = merge.try_recv().unwrap_err());
 
@@ -184,8 +184,8 @@ fn runs_and_batches_span_the_rings_of_a_lane() {
             match random.u8(..4) {
                 0 => received.extend((0..count).flat_map(|_| rx.try_recv()).map(|it| it.1[63])),
                 1 => received.extend((0..count).flat_map(|_| rx.try_recv_ref().map(|it| it[63]))),
-                2 => _ = rx.try_recv_batch(count, |_, value| received.push(value[63])),
-                _ => _ = rx.try_recv_batch_ref(count, |_, value| received.push(value[63])),
+                2 => _ = rx.try_handle_batch(count, |_, value| received.push(value[63])),
+                _ => _ = rx.try_handle_batch_ref(count, |_, value| received.push(value[63])),
             }
         }
         let rest = if seed % 3 == 1 { read_all(&mut rx) } else { rx.into_unread() };

@@ -67,7 +67,7 @@ fn every_value_is_dropped_once_in_any_order_of_ends() {
                 match history {
                     2 => drop(members[0].recv().unwrap()),
                     3 => forget(members[0].recv_ref().unwrap()),
-                    4 => drop(members[1].recv_batch_ref(2, |_, _| ())),
+                    4 => drop(members[1].handle_batch_ref(2, |_, _| ())),
                     5 => {
                         forget(members[0].recv_ref().unwrap());
                         assert!(group.remove(&address));

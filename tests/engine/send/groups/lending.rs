@@ -35,14 +35,14 @@ fn by_reference_is_as_by_value() {
         drop(message);
         let (seq, value) = rx.recv().unwrap();
         got.push((seq.get(), value));
-        assert_eq!(rx.recv_batch_ref(0, |_, _| ()), Ok(0));
-        assert_eq!(rx.recv_batch_ref(1, |seq, &value| got.push((seq.get(), value))), Ok(1));
+        assert_eq!(rx.handle_batch_ref(0, |_, _| ()), Ok(0));
+        assert_eq!(rx.handle_batch_ref(1, |seq, &value| got.push((seq.get(), value))), Ok(1));
         let message = rx.recv_ref_timeout(Duration::ZERO).unwrap();
         got.push((message.seq().get(), *message));
         drop(message);
-        assert_eq!(rx.try_recv_batch_ref(9, |seq, &value| got.push((seq.get(), value))), Ok(1));
+        assert_eq!(rx.try_handle_batch_ref(9, |seq, &value| got.push((seq.get(), value))), Ok(1));
         assert_eq!(rx.try_recv_ref().err(), Some(TryRecvError::Empty));
-        assert_eq!(rx.try_recv_batch_ref(1, |_, _| ()), Err(TryRecvError::Empty));
+        assert_eq!(rx.try_handle_batch_ref(1, |_, _| ()), Err(TryRecvError::Empty));
         let nothing = rx.recv_ref_timeout(Duration::ZERO).err();
         assert_eq!(nothing, Some(RecvTimeoutError::Timeout));
         assert_eq!(rx.caught_up_to().get(), 6 * round + 6);
@@ -51,7 +51,7 @@ fn by_reference_is_as_by_value() {
     drop((tx, all));
     engine.run_until_idle();
     assert_eq!(rx.try_recv_ref().err(), Some(TryRecvError::Closed));
-    assert!(rx.recv_ref().is_err() && rx.recv_batch_ref(1, |_, _| ()).is_err());
+    assert!(rx.recv_ref().is_err() && rx.handle_batch_ref(1, |_, _| ()).is_err());
     assert_eq!(rx.recv_ref_timeout(Duration::ZERO).err(), Some(RecvTimeoutError::Closed));
 }
 

@@ -186,9 +186,9 @@ fn each_broadcast_is_received_or_reported_in_a_gap() {
 fn a_batch_goes_on_behind_a_gap() {
     type Batch = fn(Receiver<u64>, &mut dyn FnMut(u64)) -> usize;
     let batches: [Batch; 3] = [
-        |mut rx, f| rx.try_recv_batch(99, |_, value| f(value)).unwrap(),
-        |mut rx, f| rx.recv_batch_ref(99, |_, value| f(*value)).unwrap(),
-        |rx, f| Merge::from(rx).recv_batch(99, |_, value| f(value)).unwrap(),
+        |mut rx, f| rx.try_handle_batch(99, |_, value| f(value)).unwrap(),
+        |mut rx, f| rx.handle_batch_ref(99, |_, value| f(*value)).unwrap(),
+        |rx, f| Merge::from(rx).handle_batch(99, |_, value| f(value)).unwrap(),
     ];
     for batch in batches {
         let group = group_of(&Engine::new(), 4);

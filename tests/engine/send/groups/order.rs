@@ -43,7 +43,8 @@ fn read(place: usize, rx: &mut Receiver<Letter>) -> Vec<Stamped> {
         0 => return listen(rx),
         1 => letters.extend(rx.messages().map(|(seq, letter)| (seq.get(), letter))),
         2 => {
-            while rx.recv_batch_ref(5, |seq, &letter| letters.push((seq.get(), letter))).is_ok() {}
+            while rx.handle_batch_ref(5, |seq, &letter| letters.push((seq.get(), letter))).is_ok() {
+            }
         }
         3 => {
             while let Ok(letter) = rx.recv_ref() {

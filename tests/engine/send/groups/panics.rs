@@ -87,10 +87,10 @@ const WAYS: [Way; 6] = [
         }
     },
     |rx, ids| {
-        rx.recv_batch(16, |_, value| ids.push(value.quietly())).ok();
+        rx.handle_batch(16, |_, value| ids.push(value.quietly())).ok();
     },
     |rx, ids| {
-        rx.try_recv_batch(2, |_, value| ids.push(value.quietly())).ok();
+        rx.try_handle_batch(2, |_, value| ids.push(value.quietly())).ok();
     },
     |rx, ids| ids.push(rx.messages().next().unwrap().1.quietly()),
 ];
@@ -145,9 +145,9 @@ fn a_batch_continues_after_the_state_whose_function_panicked() {
                     assert!(value.is_multiple_of(2), "odd");
                 };
                 assert!(panics(|| if by_ref {
-                    rx.try_recv_batch_ref(9, |seq, &value| see(seq.get(), value))
+                    rx.try_handle_batch_ref(9, |seq, &value| see(seq.get(), value))
                 } else {
-                    rx.try_recv_batch(9, |seq, value| see(seq.get(), value))
+                    rx.try_handle_batch(9, |seq, value| see(seq.get(), value))
                 }));
             }
             assert!(rx.is_empty());
@@ -193,7 +193,7 @@ fn a_panicking_destructor_of_a_read_value_reaches_the_sender() {
         }
         all.stamped().unwrap();
         let mut ids = Vec::new();
-        one.recv_batch(9, |_, value| ids.push(value.quietly())).unwrap();
+        one.handle_batch(9, |_, value| ids.push(value.quietly())).unwrap();
         assert_eq!(ids, [8, 9, 10, 11]);
         drop((all, one, other));
         assert!(living.all_are_gone());
@@ -215,8 +215,8 @@ fn panicking_destructors_at_the_end_of_a_lane() {
             assert!(all.send(value).is_ok());
         }
         all.stamped().unwrap();
-        one.recv_batch_ref(5, |_, _| ()).unwrap();
-        other.recv_batch_ref(3, |_, _| ()).unwrap();
+        one.handle_batch_ref(5, |_, _| ()).unwrap();
+        other.handle_batch_ref(3, |_, _| ()).unwrap();
         match last {
             0 => {
                 drop((one, other));

@@ -65,7 +65,7 @@ fn the_next_message_has_its_own_number_after_a_panicking_clone() {
             }
         },
         |rx, got| {
-            rx.recv_batch(9, |seq, value| got.push((seq.get(), value.0))).ok();
+            rx.handle_batch(9, |seq, value| got.push((seq.get(), value.0))).ok();
         },
     ];
     for way in WAYS {
@@ -322,9 +322,9 @@ fn a_batch_after_forgotten_messages_ends() {
         thread::spawn(move || {
             let mut got = Vec::new();
             if by_ref {
-                rx.recv_batch_ref(9, |_, &value| got.push(value)).unwrap();
+                rx.handle_batch_ref(9, |_, &value| got.push(value)).unwrap();
             } else {
-                rx.recv_batch(9, |_, value| got.push(value)).unwrap();
+                rx.handle_batch(9, |_, value| got.push(value)).unwrap();
             }
             done.send(got).ok();
         });

@@ -31,13 +31,13 @@ fn a_sender_parked_on_a_full_lane_wakes() {
             let mut all = group.broadcaster();
             all.send_stamped(0).unwrap();
             all.send_stamped(1).unwrap();
-            reads.recv_batch(2, |_, _| ()).unwrap();
+            reads.handle_batch(2, |_, _| ()).unwrap();
             let before = parts::pass_requests(&engine);
             let sender = thread::spawn(move || all.send_batch(2..8).unwrap());
             until_kicked_since(&engine, before);
             way(stuck, &group);
             let mut got = Vec::new();
-            while reads.recv_batch(8, |seq, value| got.push((seq.get(), value))).is_ok() {}
+            while reads.handle_batch(8, |seq, value| got.push((seq.get(), value))).is_ok() {}
             assert_eq!(got, numbered(3, 2..8));
             assert_eq!(sender.join().unwrap(), 6);
         });
@@ -52,7 +52,7 @@ trait ReadAll {
 impl ReadAll for Receiver<u64> {
     fn read_all(&mut self) -> usize {
         let mut read = 0;
-        while let Ok(count) = self.recv_batch_ref(3, |_, _| ()) {
+        while let Ok(count) = self.handle_batch_ref(3, |_, _| ()) {
             read += count;
         }
         read
@@ -140,7 +140,7 @@ fn a_member_that_is_removed_within_a_batch_misses_the_rest() {
         engine.run_until_idle();
         let address = member.address();
         let mut got = Vec::new();
-        let taken = member.try_recv_batch_ref(capacity, |seq, &value| {
+        let taken = member.try_handle_batch_ref(capacity, |seq, &value| {
             got.push((seq.get(), value));
             if value == 1 {
                 assert!(group.remove(&address));
@@ -152,7 +152,7 @@ fn a_member_that_is_removed_within_a_batch_misses_the_rest() {
         });
         assert_eq!(taken, Ok(lent));
         assert_eq!(got, numbered(1, 0..lent));
-        assert_eq!(member.try_recv_batch_ref(9, |_, _| ()), Err(TryRecvError::Closed));
+        assert_eq!(member.try_handle_batch_ref(9, |_, _| ()), Err(TryRecvError::Closed));
         assert_eq!(member.missed(), (capacity - lent) as u64);
     }
 }
@@ -337,7 +337,7 @@ fn a_member_with_a_progress_that_is_removed_within_a_batch_stops_at_once() {
     let (mut member, mut tx) = (group.subscribe(), group.broadcaster());
     let (address, _progress) = (member.address(), member.progress());
     tx.send_batch(0..100).unwrap();
-    assert_eq!(member.recv_batch_ref(100, |_, _| assert!(group.remove(&address))), Ok(1));
+    assert_eq!(member.handle_batch_ref(100, |_, _| assert!(group.remove(&address))), Ok(1));
     assert!(member.try_recv().is_err());
     assert_eq!(member.missed(), 99);
 }

@@ -133,7 +133,7 @@ fn old_messages_are_dropped_outside_of_the_lock() {
         let (group, all) = room(&Engine::new(), 1);
         let (mut member, place) = (group.subscribe(), Arc::new(Mutex::new(Some(all.clone()))));
         let message = || Arc::new(Asking(place.clone()));
-        let mut read = || assert_eq!(member.recv_batch_ref(1, |_, _| ()), Ok(1));
+        let mut read = || assert_eq!(member.handle_batch_ref(1, |_, _| ()), Ok(1));
         all.send(message()).unwrap();
         read();
         all.send(message()).unwrap();

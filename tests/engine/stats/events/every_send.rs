@@ -168,7 +168,7 @@ fn trial(full: Full, fill: Send, send: Send, then: Then) -> (bool, [u64; 2], Vec
             Then::Nothing => {}
             Then::Frees => {
                 of_trace.run_until_idle();
-                assert_eq!(rx.lock().try_recv_batch(2, |_, _| ()), Ok(2));
+                assert_eq!(rx.lock().try_handle_batch(2, |_, _| ()), Ok(2));
             }
             Then::Closes => mainspring::parts::poison(&of_trace),
         }

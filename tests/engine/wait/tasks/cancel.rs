@@ -29,7 +29,7 @@ macro_rules! receive_in_pieces {
                     got.map(|got| got.map(|(_, (n, _))| $note(n)).is_ok())
                 }
                 1 => {
-                    let batch = $rx.recv_batch_async(2, |_, (n, _)| $note(n));
+                    let batch = $rx.handle_batch_async(2, |_, (n, _)| $note(n));
                     poll_times(polls, batch).await.map(|got| got.is_ok())
                 }
                 2 => {
@@ -201,7 +201,7 @@ fn a_dropped_future_leaves_no_waker_and_delays_no_other_wait() {
             until_kicked_since(&engine, kicks);
             sleeps_and_goes!(rx.recv_async());
             sleeps_and_goes!(rx.recv_event_async());
-            sleeps_and_goes!(rx.recv_batch_async(1, |_, _| ()));
+            sleeps_and_goes!(rx.handle_batch_async(1, |_, _| ()));
             sleeps_and_goes!(full.send_async(1));
             sleeps_and_goes!(clock.reached(Seq::MAX));
             sleeps_and_goes!(progress.reached(Seq::MAX));

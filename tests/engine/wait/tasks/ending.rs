@@ -31,7 +31,7 @@ fn an_end_wakes_every_task() {
                     match form {
                         0 => assert!(rx.recv_async().await.is_err()),
                         1 => while rx.recv_event_async().await.is_ok() {},
-                        2 => assert!(rx.recv_batch_async(9, |_, _| ()).await.is_err()),
+                        2 => assert!(rx.handle_batch_async(9, |_, _| ()).await.is_err()),
                         3 => assert!(rx.next().await.is_none()),
                         4 => assert!(Merge::new([rx]).unwrap().next().await.is_none()),
                         _ => {

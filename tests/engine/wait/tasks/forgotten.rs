@@ -31,7 +31,7 @@ fn a_receiver_is_used_again() {
                 match forgotten {
                     0 => poll_and_forget(rx.recv_async(), &waker),
                     1 => poll_and_forget(rx.recv_event_async(), &waker),
-                    2 => poll_and_forget(rx.recv_batch_async(2, |_, _| ()), &waker),
+                    2 => poll_and_forget(rx.handle_batch_async(2, |_, _| ()), &waker),
                     _ => poll_and_forget(rx.next(), &waker),
                 }
                 let before = count.count();
@@ -57,7 +57,7 @@ fn a_receiver_is_used_again() {
                         4 => block_on(rx.next()).unwrap(),
                         _ => {
                             let mut got = None;
-                            block_on(rx.recv_batch_async(1, |seq, n| got = Some((seq, n))))
+                            block_on(rx.handle_batch_async(1, |seq, n| got = Some((seq, n))))
                                 .unwrap();
                             got.unwrap()
                         }

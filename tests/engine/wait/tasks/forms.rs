@@ -39,7 +39,7 @@ async fn read(place: usize, mut rx: Receiver<Letter>, to: Letters) {
                 note(seq, letter);
             }
         }
-        2 => while rx.recv_batch_async(5, &mut note).await.is_ok() {},
+        2 => while rx.handle_batch_async(5, &mut note).await.is_ok() {},
         _ => {
             let mut clock = Seq::ZERO;
             while let Ok(event) = rx.recv_event_async().await {
@@ -207,7 +207,7 @@ fn a_merge_of_receivers_behind_others_is_a_stream() {
                                 note(seq, index);
                             }
                         }
-                        2 => while merge.recv_batch_async(3, &mut note).await.is_ok() {},
+                        2 => while merge.handle_batch_async(3, &mut note).await.is_ok() {},
                         _ => {
                             while let Ok(event) = merge.recv_event_async().await {
                                 if let Event::Message(seq, index) = event {
@@ -275,7 +275,7 @@ fn a_follower_delivers_to_tasks() {
                                 note(seq, n);
                             }
                         }
-                        2 => while below.recv_batch_async(7, &mut note).await.is_ok() {},
+                        2 => while below.handle_batch_async(7, &mut note).await.is_ok() {},
                         _ => {
                             while let Ok(event) = below.recv_event_async().await {
                                 if let Event::Message(seq, n) = event {
@@ -305,7 +305,7 @@ fn what_is_there_is_ready_at_once() {
         assert_eq!(engine.clock().reached(Seq::ZERO).await, Ok(Seq::ZERO));
         let none: Progress = [].into_iter().collect();
         assert_eq!(none.reached(Seq::MAX).await, Ok(Seq::MAX));
-        assert_eq!(rx.recv_batch_async(0, |_, _| ()).await, Ok(0));
+        assert_eq!(rx.handle_batch_async(0, |_, _| ()).await, Ok(0));
         tx.send_async(1).await.unwrap();
         assert_eq!(rx.recv_async().await, Ok((Seq::new(1), 1)));
         drop(rx);

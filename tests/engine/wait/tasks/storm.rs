@@ -101,7 +101,7 @@ async fn read(mut rx: Receiver<Letter>, mut random: Rng) -> Vec<Stamped> {
         let more = match random.u64(..5) {
             0 => get!(rx.recv_async()).map(|got| got.map(|got| batch.push(got)).is_ok()),
             1 => get!(rx.next()).map(|got| got.map(|got| batch.push(got)).is_some()),
-            2 => get!(rx.recv_batch_async(3, |seq, letter| batch.push((seq, letter))))
+            2 => get!(rx.handle_batch_async(3, |seq, letter| batch.push((seq, letter))))
                 .map(|got| got.is_ok()),
             3 => get!(rx.recv_event_async()).map(|got| {
                 match got {

@@ -53,8 +53,8 @@ pub(super) fn read(
             2 => rx.try_recv().map(take_one),
             3 => timed(rx.recv_timeout(MOMENT)).map(take_one),
             4 => cancelled(rng.usize(1..12), rx.recv_async()).map(take_one),
-            5 => rx.recv_batch_ref(3, take).map(drop).map_err(Into::into),
-            7 => timed(rx.recv_batch_timeout(3, MOMENT, |seq, it| take(seq, &it))).map(drop),
+            5 => rx.handle_batch_ref(3, take).map(drop).map_err(Into::into),
+            7 => timed(rx.handle_batch_timeout(3, MOMENT, |seq, it| take(seq, &it))).map(drop),
             _ => rx.recv_event().map_err(Into::into).map(|event| match event {
                 Event::Message(seq, message) => take_one((seq, message)),
                 Event::Clock(seq) => assert!(seq > last.replace(seq), "O4: {seq}"),
@@ -101,8 +101,8 @@ pub(super) fn work(world: &World, mut rng: fastrand::Rng, jobs: &SharedReceiver<
             1 => block_on(jobs.recv_async()).map(take_one).map_err(Into::into),
             2 => jobs.try_recv().map(take_one),
             3 => timed(jobs.recv_timeout(MOMENT)).map(take_one),
-            4 => timed(jobs.recv_batch_timeout(3, MOMENT, take)).map(drop),
-            5 => block_on(jobs.recv_batch_async(3, take)).map(drop).map_err(Into::into),
+            4 => timed(jobs.handle_batch_timeout(3, MOMENT, take)).map(drop),
+            5 => block_on(jobs.handle_batch_async(3, take)).map(drop).map_err(Into::into),
             6 => block_on(jobs.clone().next()).map(take_one).ok_or(TryRecvError::Closed),
             _ => cancelled(rng.usize(1..40), jobs.recv_async()).map(take_one),
         };

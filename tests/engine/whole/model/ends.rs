@@ -55,7 +55,7 @@ pub(crate) struct SentBatch {
 pub(crate) trait ReceiverEnd {
     fn try_recv(&mut self) -> Result<(u64, Parcel), TryRecvError>;
     fn try_recv_event(&mut self) -> Result<Event<Parcel>, TryRecvError>;
-    fn try_recv_batch(&mut self, max: usize) -> Result<Vec<(u64, Parcel)>, TryRecvError>;
+    fn try_handle_batch(&mut self, max: usize) -> Result<Vec<(u64, Parcel)>, TryRecvError>;
     fn caught_up_to(&mut self) -> u64;
     fn joined_at(&self) -> Option<u64>;
     fn is_closed(&self) -> bool;
@@ -177,10 +177,11 @@ impl<C: Cargo> ReceiverEnd for Receiver<C> {
         })
     }
 
-    fn try_recv_batch(&mut self, max: usize) -> Result<Vec<(u64, Parcel)>, TryRecvError> {
+    fn try_handle_batch(&mut self, max: usize) -> Result<Vec<(u64, Parcel)>, TryRecvError> {
         let mut taken = Vec::new();
-        let counted =
-            Self::try_recv_batch(self, max, |seq, cargo| taken.push((seq.get(), cargo.unload())))?;
+        let counted = Self::try_handle_batch(self, max, |seq, cargo| {
+            taken.push((seq.get(), cargo.unload()))
+        })?;
         assert_eq!(counted, taken.len(), "a batch counts what it hands out");
         Ok(taken)
     }

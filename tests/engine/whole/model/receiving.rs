@@ -61,9 +61,9 @@ impl World {
     }
 
     /// A batch that is smaller than its limit has taken everything.
-    pub(crate) fn try_recv_batch(&mut self, rx: usize, max: usize) {
+    pub(crate) fn try_handle_batch(&mut self, rx: usize, max: usize) {
         let Some(rx) = self.live_receiver(rx) else { return };
-        let result = self.receivers[rx].end.as_mut().unwrap().try_recv_batch(max);
+        let result = self.receivers[rx].end.as_mut().unwrap().try_handle_batch(max);
         self.sync();
         match result {
             Ok(taken) => {

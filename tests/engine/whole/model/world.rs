@@ -177,7 +177,7 @@ impl World {
             Op::OutSendBatch { out, target, len } => self.out_send_batch(out, target, len),
             Op::TryRecv { rx } => self.try_recv(rx),
             Op::TryRecvEvent { rx } => self.try_recv_event(rx),
-            Op::TryRecvBatch { rx, max } => self.try_recv_batch(rx, max),
+            Op::TryRecvBatch { rx, max } => self.try_handle_batch(rx, max),
             Op::CaughtUpTo { rx } => self.caught_up_to(rx),
             Op::Stamped { tx } => self.stamped(tx),
             Op::Mark => self.mark(),

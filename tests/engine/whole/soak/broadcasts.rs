@@ -56,8 +56,8 @@ impl Told {
 /// Reads in any way; false when it has closed.
 fn read(rx: &mut Receiver<Word>, told: &mut Told, random: &mut Rng) -> bool {
     match random.u64(..8) {
-        0..3 => rx.recv_batch(20, |seq, word| told.note(seq, &word)).is_ok(),
-        3 | 4 => rx.recv_batch_ref(20, |seq, word| told.note(seq, word)).is_ok(),
+        0..3 => rx.handle_batch(20, |seq, word| told.note(seq, &word)).is_ok(),
+        3 | 4 => rx.handle_batch_ref(20, |seq, word| told.note(seq, word)).is_ok(),
         5 => rx.recv().map(|(seq, word)| told.note(seq, &word)).is_ok(),
         6 => match rx.recv_ref_timeout(std::time::Duration::from_micros(20)) {
             Ok(word) => {
@@ -158,7 +158,7 @@ fn visit(
         }
         _ => {
             group.remove(&address);
-            while rx.recv_batch(5, |seq, _| assert!(seq.get() > told.number)).is_ok() {}
+            while rx.handle_batch(5, |seq, _| assert!(seq.get() > told.number)).is_ok() {}
         }
     }
 }

@@ -150,7 +150,7 @@ fn read_merge(mut all: Merge<Thing>, handled: &AtomicU64, mut random: Rng) -> Ta
                 }
                 _ => false,
             },
-            _ => all.recv_batch(30, |seq, thing| note(&mut told, seq.get(), thing)).is_ok(),
+            _ => all.handle_batch(30, |seq, thing| note(&mut told, seq.get(), thing)).is_ok(),
         };
         if !open {
             return told.tally;
@@ -181,7 +181,7 @@ fn read_behind(mut rx: Receiver<Thing>, handled: &AtomicU64, mut random: Rng) ->
                 _ => false,
             },
             2 => rx.recv_ref().map(|thing| note(&mut told, thing.seq().get(), &thing)).is_ok(),
-            _ => rx.recv_batch_ref(30, |seq, thing| note(&mut told, seq.get(), thing)).is_ok(),
+            _ => rx.handle_batch_ref(30, |seq, thing| note(&mut told, seq.get(), thing)).is_ok(),
         };
         if !open {
             return told.tally;
@@ -289,7 +289,7 @@ fn stages(capacity: usize, inbox: usize, count: u64, random: &mut Rng) {
         let below = below.map(|mut rx| {
             scope.spawn(move || {
                 let mut told = Told::default();
-                while rx.recv_batch(9, |seq, thing| told.note(seq.get(), &thing)).is_ok() {}
+                while rx.handle_batch(9, |seq, thing| told.note(seq.get(), &thing)).is_ok() {}
                 told.tally
             })
         });

@@ -23,10 +23,10 @@ impl World {
             3 => {
                 let each =
                     |seq: mainspring::Seq, parcel: &Parcel| got.push((seq.get(), parcel.clone()));
-                rx.try_recv_batch_ref(3, each).map(|_| ())
+                rx.try_handle_batch_ref(3, each).map(|_| ())
             }
             4 => rx
-                .try_recv_batch(2, |seq, parcel| got.push((seq.get(), parcel.clone())))
+                .try_handle_batch(2, |seq, parcel| got.push((seq.get(), parcel.clone())))
                 .map(|_| ()),
             _ => rx.try_recv_ref().map(|parcel| {
                 got.push((parcel.seq().get(), parcel.clone()));

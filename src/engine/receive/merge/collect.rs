@@ -1,0 +1,118 @@
+//! The batches of a merge that the program collects, to work on them after the call.
+//!
+//! Each input that adds to such a batch holds its progress, and stays among the active inputs, until the next call.
+
+use std::time::Duration;
+
+use super::Merge;
+use crate::engine::clock::Seq;
+use crate::engine::driver::Caller;
+use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
+use crate::engine::receive::forms::WaitGuard;
+use crate::engine::wait::Deadline;
+
+impl<M: 'static> Merge<M> {
+    /// Waits for a message, then appends it and the messages behind it, up to `max`, to `batch`. Returns how many.
+    ///
+    /// The batch counts as handled at the next call that receives, or at [`handled`](Self::handled). A drop does not
+    /// finish it. So do the work, and clear the vector, before the next call.
+    ///
+    /// ```
+    /// let (mut tx, rx) = mainspring::Engine::new().channel();
+    /// let mut rx = mainspring::Merge::from(rx);
+    /// std::thread::spawn(move || tx.send_batch(["ada", "grace"]).is_ok());
+    /// let mut rows = Vec::new();
+    /// while rx.recv_batch(100, &mut rows).is_ok() {
+    ///     println!("{rows:?}"); // one write for all
+    ///     rows.clear();
+    /// }
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until a message or a notice comes, or none will. Does not wait for a full batch.
+    ///
+    /// # Errors
+    ///
+    /// [`Closed`](RecvError::Closed) if no message will come, and [`Notice`](RecvError::Notice) if a
+    /// [notice](crate::Notice) comes next.
+    pub fn recv_batch(
+        &mut self,
+        max: usize,
+        batch: &mut Vec<(Seq, M)>,
+    ) -> Result<usize, RecvError> {
+        self.waiter.recv_batch(&mut self.reader, max, |it| it.collect(max, Caller::Thread, batch))
+    }
+
+    /// Appends the messages that are there now, up to `max`, to `batch`. Returns how many.
+    ///
+    /// The batch counts as handled at the next call that receives, or at [`handled`](Self::handled).
+    ///
+    /// # Blocking
+    ///
+    /// Does not wait for a message. Can wait for what [`try_recv`](Self::try_recv) waits for.
+    ///
+    /// # Errors
+    ///
+    /// [`Empty`](TryRecvError::Empty) if there is no message now, [`Closed`](TryRecvError::Closed) if none will come,
+    /// and [`Notice`](TryRecvError::Notice) if a [notice](crate::Notice) comes next.
+    pub fn try_recv_batch(
+        &mut self,
+        max: usize,
+        batch: &mut Vec<(Seq, M)>,
+    ) -> Result<usize, TryRecvError> {
+        self.waiter
+            .try_recv_batch(&mut self.reader, max, |it| it.collect(max, Caller::Thread, batch))
+    }
+
+    /// Waits for a message, but no longer than `timeout`; then appends it and those behind it, up to `max`, to `batch`.
+    ///
+    /// Returns how many. The batch counts as handled at the next call that receives, or at [`handled`](Self::handled).
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until a message or a notice comes, none will, or the time is up.
+    ///
+    /// # Errors
+    ///
+    /// [`Timeout`](RecvTimeoutError::Timeout) if no message came in time, [`Closed`](RecvTimeoutError::Closed) if none
+    /// will come, and [`Notice`](RecvTimeoutError::Notice) if a [notice](crate::Notice) comes next.
+    pub fn recv_batch_timeout(
+        &mut self,
+        max: usize,
+        timeout: Duration,
+        batch: &mut Vec<(Seq, M)>,
+    ) -> Result<usize, RecvTimeoutError> {
+        self.waiter.recv_batch_until(&mut self.reader, max, Deadline::after(timeout), |it| {
+            it.collect(max, Caller::Thread, batch)
+        })
+    }
+
+    /// Waits as a task for a message, then appends it and the messages behind it, up to `max`, to `batch`.
+    ///
+    /// Returns how many. The batch counts as handled at the next call that receives, or at [`handled`](Self::handled).
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: a future that is dropped before it is ready has received nothing.
+    ///
+    /// # Errors
+    ///
+    /// [`Closed`](RecvError::Closed) if no message will come, and [`Notice`](RecvError::Notice) if a
+    /// [notice](crate::Notice) comes next.
+    pub fn recv_batch_async<'a>(
+        &'a mut self,
+        max: usize,
+        batch: &'a mut Vec<(Seq, M)>,
+    ) -> impl Future<Output = Result<usize, RecvError>> + Unpin + use<'a, M> {
+        WaitGuard::new(self).batch(max, move |it| it.collect(max, Caller::Task, batch))
+    }
+
+    /// Says that every message up to `seq` is handled, without asking for the next one.
+    ///
+    /// That holds for each receiver of the merge, as by [`Receiver::handled`](crate::Receiver::handled). A
+    /// [stage](crate::Receiver::stage) ends early if the merge finds it closed before this call.
+    pub fn handled(&mut self, seq: Seq) {
+        self.reader.inputs.handled(seq);
+    }
+}
