@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::thread;
+use std::time::Duration;
 
 use mainspring::sp::ConfigOption::*;
 use mainspring::sp::*;
@@ -10,6 +11,9 @@ use crate::devices::bridge;
 use crate::support::*;
 
 const SEND_BUFFER: usize = 256 << 10;
+/// A closed window opens after this time without a reply.
+const PATIENCE: Duration = Duration::from_millis(250);
+const MOMENT: Duration = Duration::from_millis(10);
 
 /// Returns the frames of empty requests, whose ids count up.
 fn requests(count: u32) -> Vec<u8> {
@@ -24,6 +28,25 @@ fn id(number: u32) -> [u8; 4] {
 fn serve(rep: &Socket, size: usize) {
     let (mut rep, reply) = (rep.context(), Message::from(vec![0; size]));
     thread::spawn(move || while rep.recv().is_ok() && rep.send(reply.clone()).is_ok() {});
+}
+
+/// Returns a raw REP whose clock stands still.
+fn raw_replier(net: &mut Net) -> Socket {
+    let rep = net.session.create_raw_socket::<Rep>().unwrap();
+    rep.advance_clock(Duration::ZERO);
+    rep
+}
+
+fn take(rep: &mut Socket, count: usize) -> Vec<Message> {
+    (0..count).map(|_| rep.recv_timeout(LONG).unwrap()).collect()
+}
+
+/// Checks that the window stays closed until just before its patience ends, and lets that time pass.
+#[track_caller]
+fn outwait_window(rep: &mut Socket) {
+    rep.advance_clock(PATIENCE - MOMENT);
+    assert_fails!(rep.try_recv(), WouldBlock);
+    rep.advance_clock(MOMENT);
 }
 
 #[test]
@@ -90,6 +113,8 @@ fn a_full_pipe_takes_the_reply_of_each_context() {
 fn a_device_keeps_all_replies_of_a_client_that_reads_late() {
     let mut net = Net::new();
     let (mut front, mut back, _) = bridge::<Rep, Req>(&mut net);
+    // In real time, a busy machine can make the worker pause for longer than the window's patience.
+    front.advance_clock(Duration::ZERO);
     let rep = net.peer::<Rep>(&mut back);
     serve(&rep, 1_000_000);
     let mut slow = greeted(&mut front);
@@ -106,10 +131,14 @@ fn a_device_keeps_all_replies_of_a_client_that_reads_late() {
 #[test]
 fn a_raw_socket_takes_many_requests_before_it_answers_and_small_replies_widen_its_window() {
     let mut net = Net::new();
-    let mut rep = net.session.create_raw_socket::<Rep>().unwrap();
+    let mut rep = raw_replier(&mut net);
     let mut client = greeted(&mut rep);
     client.write_all(&requests(300)).unwrap();
-    let taken: Vec<_> = (0..300).map(|_| rep.recv_timeout(LONG).unwrap()).collect();
+    let mut taken = take(&mut rep, 64);
+    for count in [128, 108] {
+        outwait_window(&mut rep);
+        taken.extend(take(&mut rep, count));
+    }
     taken.into_iter().for_each(|request| rep.try_send(request).unwrap());
     (0..300).for_each(|number| assert_eq!(read_frame(&mut client), id(number)));
 
@@ -121,15 +150,46 @@ fn a_raw_socket_takes_many_requests_before_it_answers_and_small_replies_widen_it
 }
 
 #[test]
-fn the_replies_of_a_raw_socket_take_bounded_memory() {
+fn lost_requests_do_not_close_a_window_for_good_in_real_time() {
     let mut net = Net::new();
     let mut rep = net.session.create_raw_socket::<Rep>().unwrap();
     let mut client = greeted(&mut rep);
+    client.write_all(&requests(65)).unwrap();
+    let last = take(&mut rep, 65).pop().unwrap();
+    rep.try_send(last).unwrap();
+    assert_eq!(read_frame(&mut client), id(64));
+}
+
+#[test]
+fn a_worker_that_pauses_while_the_pipe_is_full_costs_no_reply() {
+    let mut net = Net::new();
+    let mut rep = raw_replier(&mut net);
+    let mut slow = greeted(&mut rep);
+    slow.write_all(&requests(150)).unwrap();
+    let reply = Message::from(vec![0; 1_000_000]);
+    for (number, request) in take(&mut rep, 64).into_iter().enumerate() {
+        if number == 48 {
+            (0..20).for_each(|_| outwait_window(&mut rep));
+        }
+        rep.try_send(reply.clone().with_header(request.header)).unwrap();
+    }
+    assert_eq!(rep.stats().dropped, 0);
+    (0..64).for_each(|number| assert_eq!(read_frame(&mut slow)[..4], id(number)));
+    assert_eq!(rep.recv_timeout(LONG).unwrap().header[4..], id(64));
+}
+
+#[test]
+fn the_replies_of_a_raw_socket_take_bounded_memory() {
+    let mut net = Net::new();
+    let mut rep = raw_replier(&mut net);
+    let mut client = greeted(&mut rep);
     client.write_all(&requests(100)).unwrap();
-    let ways: Vec<_> = (0..100).map(|_| rep.recv_timeout(LONG).unwrap().header).collect();
+    let mut taken = take(&mut rep, 64);
+    outwait_window(&mut rep);
+    taken.extend(take(&mut rep, 36));
 
     let reply = Message::from(vec![0; 1 << 20]);
-    ways.into_iter().for_each(|way| rep.try_send(reply.clone().with_header(way)).unwrap());
+    taken.into_iter().for_each(|it| rep.try_send(reply.clone().with_header(it.header)).unwrap());
     let stats = rep.stats();
     assert!(stats.sent.messages > 64 && stats.dropped > 0, "{stats:?}");
     assert!(stats.pipes[0].queued_bytes < 66 << 20);

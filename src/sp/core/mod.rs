@@ -78,6 +78,7 @@ impl Shared {
             waiters: Waiters::default(),
             contexts: 0,
             burst_until: None,
+            is_clock_stopped: false,
             is_closed: false,
             unsent_excused: 0,
         }))
@@ -114,6 +115,8 @@ pub(super) struct Core {
     endpoints: BTreeMap<Key, Port>,
     contexts: usize,
     burst_until: Option<Instant>,
+    /// Whether only `advance_clock` moves `step.now`.
+    is_clock_stopped: bool,
     is_closed: bool,
     /// The unsent bytes that `close` does not report: those from before it, if the protocol may drop or repeat.
     unsent_excused: u64,
@@ -143,7 +146,7 @@ impl Core {
         if self.queues.has_answer(context) {
             self.queues.drop_answers(context);
         }
-        self.step.now = now();
+        self.read_clock();
         self.dispatch(Event::Send(context, message));
         let is_burst = self
             .burst_until
@@ -166,7 +169,7 @@ impl Core {
                 // The next send is probably an answer for which the peer waits.
                 self.burst_until = None;
                 if !self.pipes.readable.is_empty() {
-                    self.step.now = now();
+                    self.read_clock();
                     self.read();
                 }
             }
@@ -176,7 +179,8 @@ impl Core {
                 if !self.step.is_raw {
                     message.header.clear();
                 } else if let Some(pipe) = message.pipe {
-                    self.pipes.count_request(pipe);
+                    self.read_clock();
+                    self.pipes.count_request(pipe, self.step.now);
                 }
                 // A probe may wait until the context can answer.
                 self.waiters.wake(Change::Context(context));
@@ -184,7 +188,7 @@ impl Core {
             }
         }
         if !self.has_message(context) {
-            self.step.now = now();
+            self.read_clock();
             self.protocol.check_recv(context, &self.step)?;
         }
         Err(Error::WouldBlock)
@@ -249,7 +253,7 @@ impl Core {
 
     pub(super) fn close_endpoint(&mut self, key: Key) {
         if self.endpoints.remove(&key).is_some() {
-            self.step.now = now();
+            self.read_clock();
             self.pipes.linger(key, &mut self.step);
             self.settle();
         }
@@ -261,7 +265,7 @@ impl Core {
 
     /// Ends a context, and with the last one the socket.
     pub(super) fn remove_context(&mut self, context: ContextId) {
-        self.step.now = now();
+        self.read_clock();
         self.dispatch(Event::Left(context));
         self.settle();
         self.queues.drop_answers(context);
@@ -301,7 +305,7 @@ impl Core {
 
     /// Does the I/O thread's work.
     pub(super) fn turn(&mut self, ready: &[Key]) {
-        self.step.now = now();
+        self.read_clock();
         let is_alarm = self.pipes.schedule.begin(self.step.now);
         self.flush();
         for &key in ready {
@@ -325,6 +329,21 @@ impl Core {
             self.pipes.events.push_back(Event::Alarm);
         }
         self.settle();
+    }
+
+    /// Stops the clock, moves it forward, and does what is due by then.
+    pub(super) fn advance_clock(&mut self, time: Duration) {
+        self.is_clock_stopped = true;
+        self.step.now += time;
+        self.turn(&[]);
+        // Only the I/O thread removes a socket that is done.
+        self.pipes.schedule.soon();
+    }
+
+    fn read_clock(&mut self) {
+        if !self.is_clock_stopped {
+            self.step.now = now();
+        }
     }
 
     /// Reads one frame of each readable pipe in turn, until the queue is full or the budget is spent.

@@ -130,11 +130,11 @@ impl Pipes {
     }
 
     /// Notes that the user of a raw socket has received a message of this pipe.
-    pub(super) fn count_request(&mut self, id: PipeId) {
+    pub(super) fn count_request(&mut self, id: PipeId, now: Instant) {
         if self.is_replier
             && let Some(link) = self.links.get_mut(&id)
         {
-            link.window.count_request(&mut self.schedule);
+            link.window.count_request(&mut self.schedule, now);
         }
     }
 

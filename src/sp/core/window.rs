@@ -6,13 +6,13 @@
 use std::time::{Duration, Instant};
 
 use super::schedule::Schedule;
-use crate::sp::wait;
 
 /// A full pipe of a raw replier takes this many more bytes.
 pub(super) const RAW_REPLIES_MAX: usize = 64 << 20;
 /// The window before the first reply, in requests.
 const FIRST: usize = 64;
 /// A closed window opens after this time without a reply. A worker may have lost the requests, or may wait for more.
+/// A worker that only pauses looks the same, so a longer time would slow down those that wait for more.
 const PATIENCE: Duration = Duration::from_millis(250);
 
 pub(super) struct Window {
@@ -32,10 +32,10 @@ impl Window {
         self.unanswered.saturating_mul(self.reply_size) >= RAW_REPLIES_MAX / 2
     }
 
-    pub(super) fn count_request(&mut self, schedule: &mut Schedule) {
+    pub(super) fn count_request(&mut self, schedule: &mut Schedule, now: Instant) {
         self.unanswered += 1;
         if self.is_spent() {
-            self.expiry = schedule.after(wait::now(), PATIENCE);
+            self.expiry = schedule.after(now, PATIENCE);
         }
     }
 

@@ -405,6 +405,12 @@ impl Socket {
         }
     }
 
+    /// Gives the socket a virtual time: stops its clock, moves it forward, and does what is due by then.
+    #[doc(hidden)] // for tests
+    pub fn advance_clock(&self, time: Duration) {
+        self.shared.with(|core| core.advance_clock(time));
+    }
+
     pub(super) fn into_raw(self) -> Self {
         self.shared.with(|core| core.step.is_raw = true);
         self
