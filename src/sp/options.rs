@@ -12,6 +12,7 @@ macro_rules! options {
         #[non_exhaustive]
         pub struct Options {
             $($(#[$doc])+ pub $field: $type,)+
+            pub(super) is_linger_set: bool,
         }
 
         /// One option with its value, for [`Socket::set_option`](super::Socket::set_option).
@@ -25,13 +26,14 @@ macro_rules! options {
 
         impl Default for Options {
             fn default() -> Self {
-                Self { $($field: $default,)+ }
+                Self { $($field: $default,)+ is_linger_set: false }
             }
         }
 
         impl Options {
             pub(super) fn set(&mut self, option: ConfigOption) -> Result<(), Error> {
                 option.check().map_err(Error::BadOption)?;
+                self.is_linger_set |= matches!(option, ConfigOption::Linger(_));
                 match option {
                     $(ConfigOption::$variant(value) => self.$field = value,)+
                 }
@@ -48,7 +50,11 @@ const KEEP_ALIVE_SECONDS: RangeInclusive<u64> = 1..=32_767;
 options! {
     /// The name of the socket's queue in the engine's statistics, if set before the first message. Default: `sp`.
     Name name: String = "sp".to_owned();
-    /// How long a closed socket or endpoint goes on writing what is queued. Default: 1 s.
+    /// How long a closed socket or endpoint goes on writing what is queued. Default: 1 s, or longer as follows.
+    ///
+    /// Unless this option is set, PUSH and PAIR go on with unsent messages until the peer has taken nothing for 30 s.
+    /// Other protocols go on only in [`Socket::close`](super::Socket::close), until it has taken nothing for 1 s. A
+    /// peer takes bytes when it reads its connection, so it seems idle while its program works off a receive queue.
     ///
     /// If a peer has not closed by the end of the linger, a thread keeps its connection open. So a late answer causes
     /// no reset, and what the system has taken still arrives. The thread ends when the peer closes or takes nothing for
@@ -110,8 +116,6 @@ options! {
     WsOrigins ws_origins: Option<Vec<String>> = None;
     /// The mode of the file that binding to `ipc://` creates, such as `0o660`. Per endpoint. Default: by the umask.
     IpcPermissions ipc_permissions: Option<u32> = None;
-    /// A lingering pipe with unsent messages gets another `Linger` if its peer took bytes in the last. Default: false.
-    LingerExtends linger_extends: bool = false;
 }
 
 impl Options {

@@ -1,5 +1,7 @@
 //! `mainspring cat`: its links, its exit codes, and its messages for mistakes.
 
+use std::io::{Read, Write};
+use std::net::TcpListener;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
@@ -229,4 +231,37 @@ fn a_count_is_received_or_missed_with_an_error() {
 
     let cat = Process::start("cat", "--pull -C 2 --recv-timeout .01 --bind inproc://a");
     assert_fails_with(cat, "timed out after 0 of 2 messages");
+}
+
+#[test]
+fn a_large_message_reaches_a_slow_peer_unless_the_send_timeout_ends_first() {
+    let net = Net::new();
+    let file = net.folder.path().join("large");
+    std::fs::write(&file, vec![0; 16 << 20]).unwrap();
+    let start = |options: &str, peer_id| {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (file, address) = (file.display(), listener.local_addr().unwrap());
+        let cat = Process::start("cat", &format!("{options} -F {file} --connect tcp://{address}"));
+        let (mut peer, _) = listener.accept().unwrap();
+        peer.set_read_timeout(Some(LONG)).unwrap();
+        peer.write_all(&greeting(peer_id)).unwrap();
+        peer.read_exact(&mut [0; 16]).unwrap(); // the greeting, and the length of the message
+        (cat, peer)
+    };
+
+    // The peer's slowness is the subject, and the clock of another process cannot be moved.
+    for (options, peer_id, pieces) in [("--push", 0x51, 1), ("--pub", 0x21, 64)] {
+        let (cat, mut peer) = start(options, peer_id);
+        for _ in 0..pieces {
+            std::thread::sleep(SHORT * 64 / pieces);
+            peer.read_exact(&mut vec![0; (16 << 20) / pieces as usize]).unwrap();
+        }
+        assert_closed(peer);
+        assert_eq!(cat.finish(), (0, Vec::new()), "{options}");
+    }
+
+    let began = Instant::now();
+    let (cat, _never_reads) = start("--push --send-timeout 2", 0x51);
+    assert_fails_with(cat, "unsent");
+    assert!(began.elapsed().as_secs() < 30);
 }

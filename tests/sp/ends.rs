@@ -108,27 +108,6 @@ fn close_reports_what_the_system_still_holds_and_a_late_answer_does_not_destroy_
 }
 
 #[test]
-fn a_linger_can_go_on_while_the_peer_takes_bytes_and_no_longer() {
-    let mut net = Net::new();
-    let mut push = net.with::<Push>([LingerExtends(true)]);
-    let mut slow = greeted(&mut push);
-    push.send(vec![0; 16 << 20]).unwrap();
-    let closing = thread::spawn(|| push.close());
-    let mut piece = vec![0; 256 << 10];
-    for _ in 0..64 {
-        thread::sleep(SHORT);
-        slow.read_exact(&mut piece).unwrap();
-    }
-    assert_closed(slow);
-    closing.join().unwrap().unwrap();
-
-    let mut push = net.with::<Push>([Linger(SHORT), LingerExtends(true)]);
-    let _never_reads = greeted(&mut push);
-    push.send(vec![0; 16 << 20]).unwrap();
-    assert_fails!(push.close(), Unsent(_));
-}
-
-#[test]
 fn a_bad_answer_does_not_end_the_linger() {
     let mut net = Net::new();
     let mut pair = net.with::<Pair>([Linger(LONG)]);

@@ -12,6 +12,7 @@ mod devices;
 mod ends;
 #[cfg(feature = "cli")]
 mod interop;
+mod lingers;
 mod machines;
 #[cfg(feature = "cli")]
 mod process;

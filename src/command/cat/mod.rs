@@ -66,10 +66,9 @@ fn open(session: &mut Session, args: &Args) -> Result<Socket, sp::Error> {
     let socket = args.socket_type().create(session)?;
     socket.set_option(ConfigOption::RecvMaxSize(args.recv_maxsz))?;
     socket.set_option(ConfigOption::ReqLossesMax(Some(REQUEST_LOSSES_MAX)))?;
-    socket.set_option(match args.send_timeout.0 {
-        Some(timeout) => ConfigOption::Linger(timeout),
-        None => ConfigOption::LingerExtends(true),
-    })?;
+    if let Some(timeout) = args.send_timeout.0 {
+        socket.set_option(ConfigOption::Linger(timeout))?;
+    }
     if let Some(name) = &args.socket_name {
         socket.set_option(ConfigOption::Name(name.clone()))?;
     }

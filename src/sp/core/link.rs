@@ -1,7 +1,7 @@
 //! One pipe, with what the socket knows about it.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::window::Window;
 use crate::base::log;
@@ -55,6 +55,8 @@ pub(super) struct Link {
     pub(super) deadline: Option<Instant>,
     /// When the deadline was set: how much of the incomplete frame had arrived, or what the linger had yet to send.
     pub(super) bytes_then: u64,
+    /// When the linger began, or last found that the peer had taken bytes.
+    pub(super) taken_at: Instant,
     /// Whether the pipe is in the rotation of readable pipes.
     pub(super) is_readable: bool,
     /// Whether the pipe is in the rotation of writable pipes.
@@ -83,6 +85,7 @@ impl Link {
             writing: Writing::Idle,
             deadline: None,
             bytes_then: 0,
+            taken_at: since,
             is_readable: false,
             is_writable: false,
             has_unsent: false,
@@ -138,6 +141,18 @@ impl Link {
     pub(super) fn unsent_bytes(&self) -> u64 {
         let queued = if self.has_unsent { self.pipe.queued().max(1) } else { 0 };
         (queued + self.pipe.unacknowledged()) as u64
+    }
+
+    /// Returns whether a lingering pipe has unsent messages, and its peer has taken bytes within `patience`.
+    pub(super) fn is_sending(&mut self, patience: Duration, now: Instant) -> bool {
+        // The system reports readiness only when much of its buffer is free, so a write finds progress sooner.
+        self.flush();
+        let unsent = self.unsent_bytes();
+        if unsent < self.bytes_then {
+            self.bytes_then = unsent;
+            self.taken_at = now;
+        }
+        unsent > 0 && now - self.taken_at < patience
     }
 
     /// Names the peer in an event.

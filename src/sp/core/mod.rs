@@ -291,6 +291,12 @@ impl Core {
         self.pipes.schedule.soon();
     }
 
+    /// Closes for a caller that waits for the result. With any protocol, a peer that keeps reading then gets the rest.
+    pub(super) fn close_patiently(&mut self) {
+        self.pipes.patience = self.pipes.patience.max(self.step.options.linger);
+        self.close();
+    }
+
     /// Closes without a linger, and without a call to the protocol or the transports.
     pub(super) fn abort(&mut self) {
         self.is_closed = true;

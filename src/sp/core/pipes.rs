@@ -24,6 +24,8 @@ const BATCH: usize = 64 << 10;
 const SCAN_PAUSE: Duration = Duration::from_millis(10);
 /// An incomplete frame gets a new deadline whenever this many more bytes have arrived.
 const FRAME_PROGRESS: u64 = 4 << 10;
+/// The `patience` of a lossless protocol. It is long because a peer that reads in bursts looks idle between them.
+const LOSSLESS_PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) struct Pipes {
     links: BTreeMap<PipeId, Link>,
@@ -35,6 +37,8 @@ pub(super) struct Pipes {
     open: usize,
     peers_max: usize,
     is_replier: bool,
+    /// A default linger with unsent messages goes on until the peer has taken nothing for this time.
+    pub(super) patience: Duration,
     pub(super) events: VecDeque<Event>,
     /// The endpoint of each pipe that has ended, and whether the pipe was open.
     pub(super) ended: Vec<(Key, bool)>,
@@ -52,6 +56,7 @@ impl Pipes {
             open: 0,
             peers_max: protocol.peers_max(),
             is_replier: protocol.is_replier(),
+            patience: if protocol.is_lossless() { LOSSLESS_PATIENCE } else { Duration::ZERO },
             events: VecDeque::new(),
             ended: Vec::new(),
             totals: Stats::default(),
@@ -246,9 +251,7 @@ impl Pipes {
                 Phase::Open if link.is_readable => link.deadline = None,
                 Phase::Open => self.close(id, Some(Fault::FrameTimeout), step),
                 Phase::Linger => {
-                    let unsent = link.unsent_bytes();
-                    if step.options.linger_extends && (1..link.bytes_then).contains(&unsent) {
-                        link.bytes_then = unsent;
+                    if !step.options.is_linger_set && link.is_sending(self.patience, step.now) {
                         link.deadline = step.now.checked_add(step.options.linger);
                     } else {
                         self.close(id, None, step);
@@ -276,6 +279,7 @@ impl Pipes {
                 link.phase = Phase::Linger;
                 link.deadline = self.schedule.after(step.now, step.options.linger);
                 link.bytes_then = link.unsent_bytes();
+                link.taken_at = step.now;
                 self.open -= 1;
                 self.events.push_back(Event::Closed(id));
                 self.handle_ready(id, step);

@@ -19,7 +19,7 @@ use crate::sp::transport::{Family, Inproc, Ipc, Tcp, Tls, Transport};
 
 /// One I/O thread, and the sockets that it serves.
 ///
-/// Dropping the session closes its sockets, and blocks while they linger.
+/// Dropping the session closes its sockets, and blocks while they [linger](crate::sp::Options::linger).
 ///
 /// ```
 /// use mainspring::sp::{Error, Pull, Session};

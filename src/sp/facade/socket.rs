@@ -384,8 +384,8 @@ impl Socket {
     ///
     /// # Blocking
     ///
-    /// Blocks until the peers that were sent to have disconnected, but no longer than [`Options::linger`].
-    /// [`Options::linger_extends`] gives a slow peer more time.
+    /// Blocks until the peers that were sent to have disconnected, or until the linger ends. By default, it goes
+    /// on while a peer takes unsent messages; [`Options::linger`] has the limits.
     ///
     /// # Errors
     ///
@@ -396,7 +396,7 @@ impl Socket {
     /// A WebSocket peer that closes with a code other than 1000 or 1001 has refused: if it was sent a message, at least
     /// one byte counts as unsent.
     pub fn close(self) -> Result<(), Error> {
-        self.shared.with(Core::close);
+        self.shared.with(Core::close_patiently);
         let done = |core: &mut Core| if core.is_done() { Ok(()) } else { Err(Error::WouldBlock) };
         poll_until_ready(None, |waker| self.poll(&[Change::Stats], waker, done))?;
         match self.shared.with(|core| core.unsent_bytes()) {

@@ -96,7 +96,8 @@ pub trait Protocol: Any + Send {
 
     /// Returns whether the protocol neither drops nor repeats messages. By default it may.
     ///
-    /// The `close` of such a socket also reports what was lost on pipes that had ended before.
+    /// The `close` of such a socket also reports what was lost on pipes that had ended before. Its default
+    /// [linger](Options::linger) waits 30 s for a peer that takes nothing.
     fn is_lossless(&self) -> bool {
         false
     }
