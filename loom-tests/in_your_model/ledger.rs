@@ -60,7 +60,7 @@ impl Teller {
     /// The balance, once everything up to this number is booked; `None` if the ledger was dropped before. Relaxed is
     /// enough: a thread that has waited for progress sees the earlier writes of the receiver.
     pub fn balance_after(&self, seq: Seq) -> Option<u64> {
-        self.progress.wait_for(seq).ok()?;
+        self.progress.wait_handled(seq).ok()?;
         Some(self.balance.load(Ordering::Relaxed))
     }
 

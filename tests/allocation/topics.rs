@@ -56,7 +56,7 @@ impl<T: Message> Route<T> {
     /// Waits until the publisher has heard that all messages are handled.
     async fn settle(&mut self) {
         assert!(self.receiver.try_recv().is_err());
-        self.topic.flush().await;
+        self.topic.flush().await.unwrap();
     }
 }
 

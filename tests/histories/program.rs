@@ -190,7 +190,7 @@ impl Program {
     fn begin(&mut self, line: Line, call: Call, ids: &Ids) -> Option<BoxFuture<'static, Answer>> {
         Some(match call {
             Call::Flush { topic } => with_outlet!(self.outlet(topic)?, |it| it.topic.flush())
-                .map(|()| Answer::Yes)
+                .map(|_| Answer::Yes)
                 .boxed(),
             Call::Leave { within_ms, exits } => {
                 let leaving = self.node.as_ref()?.leave(Duration::from_millis(within_ms));

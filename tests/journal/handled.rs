@@ -90,7 +90,7 @@ fn a_receiver_behind_an_input_goes_on_after_a_close_and_not_after_a_failure() {
         assert!(
             matches!(stored.wait_handled(second), Err(HandledError::Ended { handled }) if handled >= first)
         );
-        assert_eq!(stored.wait_for(second).is_err(), fails);
+        assert_eq!(stored.wait_handled(second).is_err(), fails);
         let mut events = std::iter::repeat_with(|| behind.recv_event_timeout(LONG).unwrap());
         match events.find(|event| !matches!(event, Event::Clock(_))).unwrap() {
             Event::Message(seq, _) => assert!(!fails && seq == second),

@@ -111,7 +111,7 @@ fn handled_jobs_stay_handled_whatever_else_the_engine_carries() {
     let (seq, _) = receiver.messages().nth(149).unwrap();
     receiver.handled(seq);
     drop(receiver);
-    done(topic.flush());
+    done(topic.flush()).unwrap();
     assert_eq!(messages_of(&mut undelivered), Vec::from_iter(150..300));
 }
 
@@ -139,7 +139,7 @@ fn a_pool_acknowledges_exactly_the_finished_jobs() {
         let _pool = Supervisor::pool("pool", 3, worker).start_blocking().unwrap();
         let (mut undelivered, mut sender) = (topic.undelivered(), topic.broadcaster());
         sender.send_batch(0..2).unwrap();
-        done(topic.flush());
+        done(topic.flush()).unwrap();
         sender.send_batch(2..10).unwrap();
         (0..10).for_each(|_| ends.recv_timeout(LONG).unwrap());
 
@@ -148,7 +148,7 @@ fn a_pool_acknowledges_exactly_the_finished_jobs() {
         let mut flushed = topic.flush();
         assert!(flushed.wait_timeout(Duration::from_millis(50)).is_none());
         drop(there);
-        done(flushed);
+        done(flushed).unwrap();
         assert_eq!(messages_of(&mut undelivered), [2, 7]);
     }
 }
@@ -180,7 +180,7 @@ fn a_stuck_subscriber_hides_no_message_from_the_account_of_another() {
         senders[number as usize % 3].send_stamped(number).unwrap();
     }
     drop(receiver);
-    done(topic.flush());
+    done(topic.flush()).unwrap();
     assert_eq!(messages_of(&mut undelivered), Vec::from_iter(0..3000));
 }
 
@@ -201,7 +201,7 @@ fn a_removed_subscriber_learns_how_much_it_lacks() {
         assert_eq!(next(&mut receiver), Ok(0));
         sender.send_batch(1..500).unwrap();
         assert!(remove(&topic));
-        done(topic.flush());
+        done(topic.flush()).unwrap();
         assert_eq!(messages_of(&mut undelivered), Vec::from_iter(0..500));
 
         let gap = next(&mut receiver).unwrap_err();

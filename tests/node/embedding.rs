@@ -159,7 +159,7 @@ fn a_task_whose_waits_are_always_over_yields() {
     let topic = node.topic::<u32>("news").unwrap();
     let _subscriber = topic.subscribe().unwrap();
     assert_yields(async || topic.wait_for_subscribers(1).await.unwrap());
-    assert_yields(async || topic.flush().await);
+    assert_yields(async || topic.flush().await.unwrap());
 
     let service = node.service::<u32, u32>("squares").unwrap();
     assert!(done(node.leave(LONG)));
@@ -174,7 +174,7 @@ fn no_wait_hangs_in_an_executor_that_is_nested_in_tokio() {
     assert!(done(node.leave(LONG)));
     let waits = async {
         for _ in 0..300 {
-            topic.flush().await;
+            topic.flush().await.unwrap();
             assert!(service.ask(1).await.is_err());
         }
     };

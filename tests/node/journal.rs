@@ -112,7 +112,7 @@ fn the_jobs_that_a_failing_journal_has_taken_go_to_another_worker() {
     done(jobs.wait_for_subscribers(2)).unwrap();
     let mut publisher = jobs.publisher();
     (0..COUNT).for_each(|job| publisher.send(job).unwrap());
-    done(jobs.flush());
+    done(jobs.flush()).unwrap();
     assert!(failing.close().is_err());
     assert_eq!((healthy.stats().records, jobs.stats().undelivered), (COUNT.into(), 0));
 }

@@ -53,7 +53,7 @@ fn a_removed_subscriber_leaves_its_messages_in_the_account() {
     receiver.stage();
     (0..3).for_each(|number| publisher.send(number).unwrap());
     assert!(topic.remove(&topic.subscribers()[0].address));
-    drive(&here, topic.flush());
+    drive(&here, topic.flush()).unwrap();
     here.engine().run_until_idle();
     assert_eq!(messages_of(&mut undelivered), [0, 1, 2]);
     assert_eq!(topic.stats().unheard, 0);
@@ -67,6 +67,6 @@ fn broadcasts_that_never_get_a_number_are_counted_as_undelivered() {
     here.engine().run_until_idle();
     (0..3).for_each(|number| publisher.send(number).unwrap());
     drop(receiver);
-    done(topic.flush());
+    done(topic.flush()).unwrap();
     assert_eq!((topic.stats().undelivered, undelivered.missed()), (3, 3));
 }

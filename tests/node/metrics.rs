@@ -37,7 +37,7 @@ fn send_ten(topic: &Topic<u32>, receivers: &mut [Receiver<u32>]) {
         (0..10).for_each(|_| _ = receiver.recv_timeout(LONG).unwrap());
         assert!(receiver.try_recv().is_err());
     }
-    done(topic.flush());
+    done(topic.flush()).unwrap();
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn a_pool_shows_its_workers_and_the_number_and_age_of_its_waiting_jobs() {
 
     (1..30).for_each(|_| _ = worker.recv_timeout(LONG).unwrap());
     assert!(worker.try_recv().is_err());
-    done(jobs.flush());
+    done(jobs.flush()).unwrap();
     let text = here.open_metrics();
     assert_eq!((of_pool(&text), samples(&text)[HELD]), ([1.0, 0.0, 0.0], 0.0));
 }

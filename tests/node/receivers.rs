@@ -65,7 +65,7 @@ fn each_receiver_of_a_busy_node_has_a_name_and_none_delays_the_close() {
     }
     assert!(names(&there).contains("prices"));
 
-    done(topic.flush());
+    done(topic.flush()).unwrap();
     assert!(done(here.leave(LONG)) && done(there.leave(LONG)));
     serving.join().unwrap();
     readers.into_iter().for_each(|reader| assert_eq!(reader.join().unwrap(), 1000));

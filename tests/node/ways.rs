@@ -122,7 +122,7 @@ fn a_way_that_stays_cut_ends_the_subscription_at_both_members() {
     sender.send(1).unwrap();
     assert_eq!(receiver.recv_timeout(LONG).unwrap().1, 1);
     assert!(receiver.try_recv().is_err());
-    done(topic.flush());
+    done(topic.flush()).unwrap();
 
     way.cut(true);
     sender.send(2).unwrap();

@@ -101,7 +101,7 @@ pub(crate) const CALLS: &[Named] = &[
         beside_message(ends, |ends| ends.engine.clock().wait_for_timeout(FAR, NOW))
     }),
     ("a wait for a progress", |ends| {
-        beside_message(ends, |ends| ends.progress.wait_for_timeout(FAR, NOW))
+        beside_message(ends, |ends| ends.progress.wait_handled_timeout(FAR, NOW))
     }),
 ];
 

@@ -93,7 +93,7 @@ impl Service {
 async fn put(State(service): App, Path(key): Path<String>, value: String) -> Answer {
     let shard = service.shard_of(&key);
     let number = shard.puts.send_stamped_async((key, value)).await.map_err(|_| ENDING)?;
-    shard.stored.reached(number).await.map_err(|_| ENDING)?;
+    shard.stored.wait_handled_async(number).await.map_err(|_| ENDING)?;
     Ok(format!("{number}\n"))
 }
 
@@ -107,7 +107,7 @@ async fn get_all(State(service): App, Query(query): Query<BTreeMap<String, u64>>
         if number > service.clock.now().get() {
             return Err(NO_SUCH_NUMBER);
         }
-        service.all_stored.reached(number.into()).await.map_err(|_| ENDING)?;
+        service.all_stored.wait_handled_async(number.into()).await.map_err(|_| ENDING)?;
     }
     Ok(service.list())
 }

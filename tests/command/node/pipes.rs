@@ -70,7 +70,7 @@ fn a_subscriber_leaves_in_order_when_the_reader_of_its_socket_goes() {
 
     drop(ours);
     assert_eq!(subscriber.code(), Some(141));
-    topic.flush().wait();
+    topic.flush().wait().unwrap();
     assert_eq!(topic.stats().undelivered, 0);
 }
 

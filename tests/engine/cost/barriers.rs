@@ -142,7 +142,7 @@ fn a_wait_for_a_progress_passes_none() {
     second.behind(std::slice::from_ref(&progress)).unwrap();
     let mut handle = || assert!(first.recv().is_ok() && first.try_recv().is_err());
     assert_no_heavy_barrier(|| {
-        park(progress.reached(tx.send_stamped(0).unwrap()), &mut handle).unwrap();
+        park(progress.wait_handled_async(tx.send_stamped(0).unwrap()), &mut handle).unwrap();
         second.recv().unwrap();
         tx.send(0).unwrap();
         park(second.recv_async(), &mut handle).unwrap();

@@ -46,7 +46,9 @@ fn each_blocking_call_stops_yielding_if_that_never_pays() {
     let progress = rx.progress();
     tx.send(0).unwrap();
     assert_stops_yielding("a full lane", move || tx.send_timeout(1, LIMIT).is_err());
-    assert_stops_yielding("a progress", move || progress.wait_for_timeout(seq(1), LIMIT).is_err());
+    assert_stops_yielding("a progress", move || {
+        progress.wait_handled_timeout(seq(1), LIMIT).is_err()
+    });
     let (_reply, mut answer) = engine.reply::<u8>();
     assert_stops_yielding("an answer", move || answer.wait_timeout(LIMIT).is_err());
     let slot = engine.slot::<u8>();

@@ -3,9 +3,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
-use mainspring::{
-    Broadcaster, Engine, Event, Group, Progress, Receiver, StageEnded, WaitError, WaitTimeoutError,
-};
+use mainspring::error::{HandledError, HandledTimeoutError};
+use mainspring::{Broadcaster, Engine, Event, Group, Progress, Receiver, StageEnded};
 
 use crate::support::executors::{counter, poll_till_parked, poll_until_asleep};
 use crate::support::seq;
@@ -59,7 +58,10 @@ impl Behind {
         let Ok(Event::Notice(_, notice)) = self.desk.try_recv_event() else { panic!("no notice") };
         assert_eq!(notice.get::<StageEnded>().unwrap().handled(), seq(1));
         assert!(self.desk.try_recv().unwrap_err().is_closed());
-        assert_eq!((self.on_disk.now(), self.on_disk.wait_for(seq(2))), (seq(1), Err(WaitError)));
+        assert_eq!(
+            (self.on_disk.now(), self.on_disk.wait_handled(seq(2))),
+            (seq(1), Err(HandledError::Ended { handled: seq(1) }))
+        );
     }
 }
 
@@ -119,7 +121,10 @@ fn a_parked_stage_wakes_for_its_removal() {
     orders.remove(&address);
     assert!(woken.count() > before);
     poll_till_parked(&mut receiving, &waker);
-    assert_eq!(on_disk.wait_for_timeout(seq(1), Duration::ZERO), Err(WaitTimeoutError::Closed));
+    assert_eq!(
+        on_disk.wait_handled_timeout(seq(1), Duration::ZERO),
+        Err(HandledTimeoutError::Ended { handled: seq(0) })
+    );
 }
 
 /// Goal: a later `handled` does not carry the progress over a message whose `clone` has panicked.
@@ -149,5 +154,5 @@ fn an_earlier_loss_ends_no_stage() {
     let on_disk = journal.stage();
     let (second, _) = journal.recv().unwrap();
     journal.handled(second);
-    assert_eq!(on_disk.wait_for(second), Ok(second));
+    assert_eq!(on_disk.wait_handled(second), Ok(second));
 }

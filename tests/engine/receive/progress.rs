@@ -6,11 +6,9 @@ use std::thread;
 use std::time::Duration;
 
 use crate::support::{by_hand, repeats, seq, to_the_end, until, until_kicked_since};
+use mainspring::error::{HandledError, HandledTimeoutError};
 use mainspring::parts::WithInbox;
-use mainspring::{
-    Drive, Engine, Event, Progress, Receiver, RecvError, Seq, TryRecvError, WaitError,
-    WaitTimeoutError, parts,
-};
+use mainspring::{Drive, Engine, Event, Progress, Receiver, RecvError, Seq, TryRecvError, parts};
 
 const SOON: Duration = Duration::from_millis(2);
 
@@ -171,7 +169,7 @@ fn progress_never_falls() {
 fn a_set_is_as_far_as_the_last_of_it() {
     let engine = by_hand();
     assert_eq!(Progress::from_iter([]).now(), Seq::MAX);
-    assert_eq!(Progress::from_iter([]).wait_for(Seq::MAX), Ok(Seq::MAX));
+    assert_eq!(Progress::from_iter([]).wait_handled(Seq::MAX), Ok(Seq::MAX));
     let (mut tx, mut rx) = engine.channel();
     let (mut tx2, mut rx2) = engine.channel();
     let all = Progress::from_iter([rx.progress(), rx2.progress()]);
@@ -185,10 +183,10 @@ fn a_set_is_as_far_as_the_last_of_it() {
     drop(rx);
     engine.run_until_idle();
     assert_eq!(all.now(), seq(1));
-    assert_eq!(all.wait_for_timeout(seq(2), SOON), Err(WaitTimeoutError::Timeout));
+    assert_eq!(all.wait_handled_timeout(seq(2), SOON), Err(HandledTimeoutError::Timeout));
     drop(rx2);
     assert_eq!(all.now(), Seq::MAX);
-    assert_eq!(all.wait_for(seq(1000)), Ok(Seq::MAX));
+    assert_eq!(all.wait_handled(seq(1000)), Ok(Seq::MAX));
 }
 
 /// Goal: a wait for progress ends when the receiver asks for more, when the clock moves while the receiver is parked,
@@ -202,7 +200,7 @@ fn a_wait_for_progress_ends() {
         let progress = rx.progress();
         let wait = |number| {
             let (progress, kicks) = (progress.clone(), parts::pass_requests(&engine));
-            let waits = thread::spawn(move || progress.wait_for(seq(number)));
+            let waits = thread::spawn(move || progress.wait_handled(seq(number)));
             until_kicked_since(&engine, kicks);
             waits
         };
@@ -221,7 +219,7 @@ fn a_wait_for_progress_ends() {
         assert_eq!(waits.join().unwrap(), Ok(Seq::MAX));
         let waits = thread::spawn({
             let progress = engine.receiver::<()>().progress();
-            move || progress.wait_for(seq(1000))
+            move || progress.wait_handled(seq(1000))
         });
         assert_eq!(waits.join().unwrap(), Ok(Seq::MAX));
     });
@@ -237,12 +235,12 @@ fn a_wait_for_progress_ends_with_the_engine() {
         let kicks = parts::pass_requests(&engine);
         let waits = thread::spawn({
             let progress = progress.clone();
-            move || progress.wait_for(seq(1))
+            move || progress.wait_handled(seq(1))
         });
         until_kicked_since(&engine, kicks);
         parts::poison(&engine);
-        assert_eq!(waits.join().unwrap(), Err(WaitError));
-        assert_eq!(progress.wait_for_timeout(seq(1), SOON), Err(WaitTimeoutError::Closed));
+        assert_eq!(waits.join().unwrap(), Err(HandledError::Closed));
+        assert_eq!(progress.wait_handled_timeout(seq(1), SOON), Err(HandledTimeoutError::Closed));
     });
 }
 
@@ -265,7 +263,7 @@ fn progress_shows_what_was_done() {
         let sends = thread::spawn(move || (0..COUNT).for_each(|n| tx.send(n).unwrap()));
         let mut before = Seq::ZERO;
         while before < seq(COUNT) {
-            let now = progress.wait_for(seq(before.get() + 1)).unwrap();
+            let now = progress.wait_handled(seq(before.get() + 1)).unwrap();
             assert!(now > before && (handled.load(SeqCst) >= now.get() || now == Seq::MAX));
             before = now;
         }
@@ -353,7 +351,7 @@ fn threads_that_wait_for_each_other_go_on() {
                         out[0].send(round).unwrap();
                         let t = out[1].send_stamped(round).unwrap();
                         got += rx.catch_up(t, |_, _| {}).unwrap();
-                        assert!(others.wait_for(t).unwrap() >= t);
+                        assert!(others.wait_handled(t).unwrap() >= t);
                     }
                     drop(out);
                     got + rx.messages().count()
@@ -397,7 +395,7 @@ fn progress_shows_published_states() {
         });
         for n in 0..repeats(5000) {
             let at = tx.send_stamped(n).unwrap();
-            progress.wait_for(at).unwrap();
+            progress.wait_handled(at).unwrap();
             assert_eq!(latest.read().map(|state| **state), Some(n));
         }
         stop.store(1, SeqCst);

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::thread;
 
+use mainspring::error::HandledError;
 use mainspring::{
-    Engine, Event, Notice, Progress, Receiver, RecvError, Seq, StageEnded, TryRecvError, WaitError,
+    Engine, Event, Notice, Progress, Receiver, RecvError, Seq, StageEnded, TryRecvError,
 };
 use smol::stream::StreamExt;
 
@@ -171,13 +172,14 @@ fn waits_for_a_dead_stage_fail() {
         let before = mainspring::parts::pass_requests(&engine);
         let waiting = thread::spawn({
             let progress = progress.clone();
-            move || progress.wait_for(second)
+            move || progress.wait_handled(second)
         });
         until_kicked_since(&engine, before);
         drop(journal);
-        assert_eq!(waiting.join().unwrap(), Err(WaitError));
-        assert_eq!(block_on(progress.reached(second)), Err(WaitError));
-        assert_eq!(progress.wait_for(first), Ok(first));
+        let ended = Err(HandledError::Ended { handled: first });
+        assert_eq!(waiting.join().unwrap(), ended);
+        assert_eq!(block_on(progress.wait_handled_async(second)), ended);
+        assert_eq!(progress.wait_handled(first), Ok(first));
         assert_eq!((progress.now(), progress.handled()), (first, first));
     });
 }

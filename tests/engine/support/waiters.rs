@@ -86,11 +86,11 @@ pub(crate) const WAITS: [Wait; 6] = [
     },
     |engine, seq| {
         let mut rx = engine.receiver::<u64>();
-        Box::new(move || rx.progress().wait_for(seq).is_ok())
+        Box::new(move || rx.progress().wait_handled(seq).is_ok())
     },
     |engine, seq| {
         let mut rx = engine.receiver::<u64>();
-        Box::new(move || block_on(rx.progress().reached(seq)).is_ok())
+        Box::new(move || block_on(rx.progress().wait_handled_async(seq)).is_ok())
     },
     |engine, seq| {
         let mut rx = engine.receiver::<u64>();

@@ -116,7 +116,7 @@ fn tasks_park_and_are_woken_beside_spinning_ends() {
     tx.send(2).unwrap();
     assert_eq!(wakes.count(), before + 1);
 
-    let waiter = thread::spawn(move || progress.wait_for(seq(2)));
+    let waiter = thread::spawn(move || progress.wait_handled(seq(2)));
     assert_eq!((rx.recv(), rx.try_recv()), (Ok((seq(2), 2)), Err(TryRecvError::Empty)));
     assert_eq!(to_the_end(|| waiter.join().unwrap()), Ok(seq(2)));
 }

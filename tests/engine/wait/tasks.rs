@@ -62,7 +62,8 @@ fn futures_are_send_and_unpin() {
         is_unpin(rx);
     }
     fn of_numbers(clock: &Clock, progress: &Progress) {
-        let (reached, handled) = (clock.reached(Seq::new(1)), progress.reached(Seq::new(1)));
+        let (reached, handled) =
+            (clock.reached(Seq::new(1)), progress.wait_handled_async(Seq::new(1)));
         is_send_and_unpin(&reached);
         is_sync(&reached);
         is_send_and_unpin(&handled);

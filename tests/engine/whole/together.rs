@@ -299,7 +299,7 @@ fn everything_together_ends_with_the_engine() {
                 assert!(out.try_send_keyed(target, "key", 3).unwrap_err().is_closed());
                 while out.send_all(target, 3).is_ok() {}
             }),
-            thread::spawn(move || assert!(progress.wait_for(Seq::MAX).is_err())),
+            thread::spawn(move || assert!(progress.wait_handled(Seq::MAX).is_err())),
             thread::spawn(move || {
                 let mut all = behind.merge(second).unwrap();
                 while all.recv().is_ok() {}

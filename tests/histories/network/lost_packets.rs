@@ -249,7 +249,7 @@ fn a_subscription_goes_on_after_an_outage_that_follows_a_lost_packet() {
             scans.recv_async().await.unwrap();
         }
         scans.try_recv().ok();
-        topic.flush().await;
+        topic.flush().await.unwrap();
 
         pair.losses.lock().extend([&[false; 10][..], &[true], &[false; 2000]].concat());
         publisher.send_async(scan.clone()).await.unwrap();
@@ -279,7 +279,7 @@ fn the_transfer_of_large_jobs_does_not_count_for_their_time_limit() {
         let jobs = options.open::<Bytes>("jobs").unwrap();
         jobs.wait_for_subscribers(1).await.unwrap();
         jobs.broadcaster().send_batch(vec![Bytes::from(vec![0; 256 << 10]); JOBS]).unwrap();
-        jobs.flush().await;
+        jobs.flush().await.unwrap();
         assert_eq!(jobs.stats().undelivered, 0);
     });
 }

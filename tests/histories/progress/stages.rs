@@ -69,7 +69,7 @@ pub async fn close(boss: &Node, staff: &Node, closer: Closer, count: u8) {
     }
     inbox.handled(Seq::MAX);
     drop(inbox);
-    topic.flush().await;
+    topic.flush().await.unwrap();
     assert_eq!(topic.stats().undelivered, 0);
 }
 
@@ -250,7 +250,7 @@ fn what_a_closed_stage_never_handles_is_undelivered() {
         rows.publisher().send_async(7).await.unwrap();
         assert_eq!(close_and_read(&mut inbox).await, [7]);
         drop(inbox);
-        rows.flush().await;
+        rows.flush().await.unwrap();
         assert_eq!(rows.stats().undelivered, 1);
     });
 }
@@ -354,7 +354,7 @@ fn the_publisher_knows_at_closed_what_a_stage_had_handled() {
             }
 
             line.cut_for(Duration::from_secs(100));
-            rows.flush().await;
+            rows.flush().await.unwrap();
             assert_eq!(rows.stats().undelivered, 0);
         });
     }
@@ -377,7 +377,7 @@ fn a_stage_closes_behind_a_long_replay() {
     run(Settings { unhandled_max: 1000, ..PLAIN }, async |line| {
         let rows = line.near.topic_options().slow(Slow::Skip).retain(100).open("rows").unwrap();
         rows.broadcaster().send_batch((0..100).map(|number| job(number, 500))).unwrap();
-        rows.flush().await;
+        rows.flush().await.unwrap();
         let theirs = line.far.topic::<Bytes>("rows").unwrap();
         let mut inbox = theirs.subscribe_options().retained().open().unwrap();
         inbox.stage();

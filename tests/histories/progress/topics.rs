@@ -77,7 +77,7 @@ pub async fn large_job(line: &Line, busy_topics: usize) {
 
     let len = 3 * line.settings.bytes_a_second as usize / (busy_topics + 1);
     jobs.publisher().send_async(job(0, len)).await.unwrap();
-    jobs.flush().await;
+    jobs.flush().await.unwrap();
     let stats = jobs.stats();
     assert_eq!((stats.undelivered, stats.subscribers.iter().map(|it| it.sent).sum()), (0, 1_u64));
 }
@@ -107,7 +107,7 @@ fn the_time_limit_of_a_job_runs_when_its_bytes_have_stopped() {
         assert!(timeout(Duration::from_secs(2), jobs.flush()).await.is_err());
 
         line.cut_for(Duration::from_secs(10));
-        timeout(Duration::from_secs(2), jobs.flush()).await.unwrap();
+        timeout(Duration::from_secs(2), jobs.flush()).await.unwrap().unwrap();
         assert_eq!(jobs.stats().undelivered, 1);
     });
 }

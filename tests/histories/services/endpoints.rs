@@ -142,7 +142,7 @@ impl Endpoints {
             }
             Act::Flush => {
                 let flushed = self.topic.flush();
-                Some(flushed.map(move |()| note(Note::Flushed { node, called: line })).boxed())
+                Some(flushed.map(move |_| note(Note::Flushed { node, called: line })).boxed())
             }
         }
     }

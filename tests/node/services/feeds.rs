@@ -269,7 +269,7 @@ fn a_late_subscriber_is_not_skipped_until_it_has_caught_up() {
     (0..300).for_each(|number| feed.send_timeout(tick(number), LONG).unwrap());
     assert!((0..300).all(|number| next_or_gap(&mut late) == Ok(tick(number))));
     assert!(late.try_recv().is_err());
-    done(topic.flush());
+    done(topic.flush()).unwrap();
 
     (0..TICKS).for_each(|number| feed.send_timeout(tick(number), LONG).unwrap());
     assert!(topic.stats().undelivered > 0);

@@ -42,7 +42,7 @@ fn the_jobs_are_undelivered_when_the_time_is_up() {
         let (mut undelivered, inbox) = (jobs.undelivered(), worker(there, "a", 1));
         jobs.publisher().send(7).unwrap();
         drop(inbox);
-        done(jobs.flush());
+        done(jobs.flush()).unwrap();
         let lost = undelivered.try_recv().unwrap().1;
         assert_eq!((lost.message, lost.reason), (7, Undeliverable::Ended(Ended::Dropped)));
     });
@@ -146,6 +146,6 @@ fn flush_and_leave_wait_for_the_next_worker() {
     let mut inbox = worker(&there, "a", 1);
     assert_eq!(next(&mut inbox).message, 7);
     assert!(inbox.try_recv().is_err());
-    done(flushed);
+    done(flushed).unwrap();
     assert!(done(left));
 }

@@ -126,7 +126,7 @@ fn a_wait_for_a_progress_searches_no_waiters() {
     assert_no_search(|engine, count| {
         let (_tx, mut rx) = engine.channel::<u8>();
         let progress = rx.progress();
-        costs(&mut far_seqs(count), |seq| progress.reached(*seq))
+        costs(&mut far_seqs(count), |seq| progress.wait_handled_async(*seq))
     });
     // The clock has passed this number, and the receiver has not.
     assert_no_search(|engine, count| {

@@ -4,11 +4,13 @@
 //! `lane/inbox/unhandled.rs` has what the progress cannot tell.
 
 use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use super::{Progress, ReceiverProgress, Until};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Condition, Policy, Shard, TaskWait, Unfinished};
+use crate::engine::driver::{Condition, Policy, TaskWait, Unfinished};
 use crate::engine::error::{HandledError, HandledTimeoutError};
 use crate::engine::lane::Unhandled;
 use crate::engine::wait::{Deadline, Parker};
@@ -120,14 +122,24 @@ impl Progress {
     ///
     /// [`Ended`](HandledError::Ended) if a receiver has ended before it came so far, or has lost the message, and
     /// [`Closed`](HandledError::Closed) if the engine was closed before.
-    pub async fn wait_handled_async(&self, seq: Seq) -> Result<Seq, HandledError> {
-        if self.wait_async(seq, Until::PassedOrTaken).await.is_ok() {
-            for (shard, mut job) in self.open_jobs(seq) {
-                let mut task_wait = TaskWait::default();
-                poll_fn(|cx| shard.poll(&mut job, &mut task_wait, cx)).await.ok();
+    pub fn wait_handled_async(
+        &self,
+        seq: Seq,
+    ) -> impl Future<Output = Result<Seq, HandledError>> + Send + Sync + Unpin + use<> {
+        let (progress, mut taken) = (self.clone(), self.wait_async(seq, Until::PassedOrTaken));
+        let mut job: Option<(JobEnded, TaskWait)> = None;
+        poll_fn(move |cx| {
+            let mut goes_on = job.is_some() || ready!(Pin::new(&mut taken).poll(cx)).is_ok();
+            while goes_on {
+                job = job
+                    .take()
+                    .or_else(|| Some((progress.open_jobs(seq).next()?, TaskWait::default())));
+                let Some((ended, task_wait)) = &mut job else { break };
+                goes_on = ready!(ended.receiver.shard.clone().poll(ended, task_wait, cx)).is_ok();
+                job = None;
             }
-        }
-        self.handled_up_to(seq)
+            Poll::Ready(progress.handled_up_to(seq))
+        })
     }
 
     /// Has these waits fail for some numbers, which the progress has not reached.
@@ -141,19 +153,18 @@ impl Progress {
     fn wait_with_jobs(&self, seq: Seq, deadline: Option<Deadline>) -> Result<(), Unfinished> {
         // One after the other, since progress never falls.
         self.receivers.iter().try_for_each(|receiver| receiver.wait(seq.get(), deadline))?;
-        self.open_jobs(seq).try_for_each(|(shard, mut job)| shard.wait_parking(&mut job, deadline))
+        self.open_jobs(seq)
+            .try_for_each(|mut job| job.receiver.shard.clone().wait_parking(&mut job, deadline))
     }
 
     /// Returns a wait for each receiver at which the message `seq` is an unfinished job.
-    fn open_jobs(
-        &self,
-        seq: Seq,
-    ) -> impl Iterator<Item = (&Arc<Shard>, JobEnded<'_>)> + Send + Sync {
+    fn open_jobs(&self, seq: Seq) -> impl Iterator<Item = JobEnded> {
         let seq = seq.get();
-        self.receivers.iter().filter_map(move |receiver| {
-            let unhandled = receiver.cell.inbox.unhandled().filter(|it| it.is_open(seq))?;
-            Some((&receiver.shard, JobEnded { unhandled, seq, key: None }))
-        })
+        let with_job = self
+            .receivers
+            .iter()
+            .filter(move |it| it.cell.inbox.unhandled().is_some_and(|it| it.is_open(seq)));
+        with_job.map(move |receiver| JobEnded { receiver: receiver.clone(), seq, key: None })
     }
 
     /// The result of a wait that is over. If a receiver is behind, and has not ended, the engine has.
@@ -204,36 +215,42 @@ impl ReceiverProgress {
 }
 
 /// A job is finished or lost. Its worker publishes that under the lock of the notes, and wakes the job's waiters.
-struct JobEnded<'a> {
-    unhandled: &'a Unhandled,
+struct JobEnded {
+    receiver: Arc<ReceiverProgress>,
     seq: u64,
     /// Set while the job has this waiter. Dropping the condition removes it.
     key: Option<usize>,
 }
 
-impl Condition for JobEnded<'_> {
+impl JobEnded {
+    fn jobs(&self) -> &Unhandled {
+        self.receiver.cell.inbox.unhandled_or_new()
+    }
+}
+
+impl Condition for JobEnded {
     fn policy(&self) -> Policy {
         Policy::ANSWER
     }
 
     fn look(&mut self) -> bool {
-        !self.unhandled.is_open(self.seq)
+        !self.jobs().is_open(self.seq)
     }
 
     fn announce(&mut self, parker: &Arc<Parker>) -> bool {
         self.withdraw();
-        self.key = self.unhandled.add_waiter(self.seq, parker);
+        self.key = self.jobs().add_waiter(self.seq, parker);
         false
     }
 
     fn withdraw(&mut self) {
         if let Some(key) = self.key.take() {
-            self.unhandled.remove_waiter(self.seq, key);
+            self.jobs().remove_waiter(self.seq, key);
         }
     }
 }
 
-impl Drop for JobEnded<'_> {
+impl Drop for JobEnded {
     fn drop(&mut self) {
         self.withdraw();
     }

@@ -35,7 +35,7 @@ fn each_job_has_its_own_outcome() {
     good.recv().unwrap_err();
 
     assert_eq!([1, 2, 3].map(|job| outcome(&progress, job)), [Err(Timeout), ended_at(1), Ok(())]);
-    assert_eq!((progress.now(), progress.wait_for(seq(2))), (seq(3), Ok(seq(3))));
+    assert_eq!((progress.now(), progress.wait_handled(seq(2))), (seq(3), Ok(seq(3))));
     hung.recv().unwrap_err();
     assert_eq!(outcome(&progress, 1), Ok(()));
 }

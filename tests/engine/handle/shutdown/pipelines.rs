@@ -3,6 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
+use mainspring::error::HandledError;
 use mainspring::parts::WithInbox;
 use mainspring::{
     Drive, Engine, Event, Merge, Receiver, RecvError, Seq, TryRecvError, WaitError, parts,
@@ -171,11 +172,14 @@ fn the_last_clock_is_reported() {
         assert_eq!(engine.clock().wait_for(3.into()), Err(WaitError));
         assert_eq!(smol::future::block_on(engine.clock().reached(2.into())), Ok(2.into()));
         assert_eq!(smol::future::block_on(engine.clock().reached(3.into())), Err(WaitError));
-        assert_eq!(progress.wait_for(2.into()), Err(WaitError));
-        assert_eq!(smol::future::block_on(progress.reached(2.into())), Err(WaitError));
+        assert_eq!(progress.wait_handled(2.into()), Err(HandledError::Closed));
+        assert_eq!(
+            smol::future::block_on(progress.wait_handled_async(2.into())),
+            Err(HandledError::Closed)
+        );
         assert_eq!(other.recv(), Ok((2.into(), 2)));
         assert_eq!(other.recv(), Err(RecvError::Closed));
-        assert_eq!(progress.wait_for(2.into()), Ok(2.into()));
+        assert_eq!(progress.wait_handled(2.into()), Ok(2.into()));
     }
 }
 

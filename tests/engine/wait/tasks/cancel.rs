@@ -195,7 +195,7 @@ fn a_dropped_future_leaves_no_waker_and_delays_no_other_wait() {
                 let next = Seq::new(clock.now().get() + 1);
                 move || {
                     block_on(clock.reached(next)).unwrap();
-                    progress.wait_for(next).unwrap();
+                    progress.wait_handled(next).unwrap();
                 }
             });
             until_kicked_since(&engine, kicks);
@@ -204,7 +204,7 @@ fn a_dropped_future_leaves_no_waker_and_delays_no_other_wait() {
             sleeps_and_goes!(rx.handle_batch_async(1, |_, _| ()));
             sleeps_and_goes!(full.send_async(1));
             sleeps_and_goes!(clock.reached(Seq::MAX));
-            sleeps_and_goes!(progress.reached(Seq::MAX));
+            sleeps_and_goes!(progress.wait_handled_async(Seq::MAX));
             // Only the sender drives the engine, because a flag asks it to.
             tx.send(1).unwrap();
             assert_eq!(rx.recv().map(|(_, n)| n), Ok(1));

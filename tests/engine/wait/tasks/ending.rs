@@ -87,8 +87,8 @@ fn an_end_wakes_every_task() {
             let (progress, seq) = (rx.progress(), tx.send_stamped(7).unwrap());
             let counted = ended.clone();
             jobs.push(job(async move {
-                assert_eq!(progress.reached(seq).await, Ok(Seq::MAX));
-                assert_eq!(progress.reached(Seq::MAX).await, Ok(Seq::MAX));
+                assert_eq!(progress.wait_handled_async(seq).await, Ok(Seq::MAX));
+                assert_eq!(progress.wait_handled_async(Seq::MAX).await, Ok(Seq::MAX));
                 counted.fetch_add(1, SeqCst);
             }));
             others.push(Box::new((rx, forwarder, follower)));
@@ -208,11 +208,11 @@ fn a_poisoned_engine_wakes_every_task() {
             let handled = unread.progress();
             waits.push((
                 "progress",
-                job(async move { assert!(handled.reached(now).await.is_err()) }),
+                job(async move { assert!(handled.wait_handled_async(now).await.is_err()) }),
             ));
             waits.push((
                 "barrier",
-                job(async move { assert!(late.reached(Seq::new(99)).await.is_err()) }),
+                job(async move { assert!(late.wait_handled_async(Seq::new(99)).await.is_err()) }),
             ));
             let counters: Vec<_> = waits.iter().map(|_| counter()).collect();
             for _ in 0..TILL_ASLEEP {
@@ -223,7 +223,7 @@ fn a_poisoned_engine_wakes_every_task() {
             let before: Vec<_> = counters.iter().map(|(_, count)| count.count()).collect();
             let handled = unread.progress();
             let kicks = parts::pass_requests(&engine);
-            let thread = thread::spawn(move || handled.wait_for(now).unwrap_err());
+            let thread = thread::spawn(move || handled.wait_handled(now).unwrap_err());
             until_kicked_since(&engine, kicks);
             parts::poison(&engine);
             thread.join().unwrap();
@@ -240,7 +240,7 @@ fn a_poisoned_engine_wakes_every_task() {
 
 /// A wait that never ends.
 async fn far_of(progress: &Progress) {
-    progress.reached(Seq::MAX).await.unwrap_err();
+    progress.wait_handled_async(Seq::MAX).await.unwrap_err();
 }
 
 /// Goal: in every order of dropping while tasks wait, nothing hangs, and each value is dropped once. Method: an engine
@@ -294,7 +294,10 @@ fn drop_in_order(drive: Drive, first: usize, reversed: bool, leaves_tasks: bool)
         executor.spawn(async move { assert!(clock.reached(Seq::new(99)).await.is_err()) }),
         // The engine ends, or the receiver is dropped.
         executor.spawn(async move {
-            assert!(matches!(progress.reached(Seq::new(99)).await, Err(_) | Ok(Seq::MAX)));
+            assert!(matches!(
+                progress.wait_handled_async(Seq::new(99)).await,
+                Err(_) | Ok(Seq::MAX)
+            ));
         }),
     ];
     let value = make.clone();

@@ -135,7 +135,7 @@ fn a_forgotten_wait_for_a_number_delays_no_other() {
         let (waker, count) = counter();
         for number in 1..=3 {
             poll_and_forget(engine.clock().reached(Seq::new(number)), &waker);
-            poll_and_forget(progress.reached(Seq::new(number)), &waker);
+            poll_and_forget(progress.wait_handled_async(Seq::new(number)), &waker);
         }
         let mut merge = Merge::new([engine.receiver::<u64>()]).unwrap();
         poll_and_forget(merge.recv_event_async(), &waker);
@@ -143,7 +143,7 @@ fn a_forgotten_wait_for_a_number_delays_no_other() {
         let clock = engine.clock();
         let waits = [
             thread::spawn(move || clock.wait_for(Seq::new(3)).unwrap()),
-            thread::spawn(move || block_on(progress.reached(Seq::new(3))).unwrap()),
+            thread::spawn(move || block_on(progress.wait_handled_async(Seq::new(3))).unwrap()),
         ];
         for n in 1..=3 {
             tx.send(n).unwrap();

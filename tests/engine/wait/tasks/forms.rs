@@ -105,7 +105,7 @@ fn every_form_in_every_executor() {
                 jobs.push(job(async move {
                     let number = Seq::new(number);
                     assert!(clock.reached(number).await.unwrap() >= number);
-                    assert!(all.reached(number).await.unwrap() >= number);
+                    assert!(all.wait_handled_async(number).await.unwrap() >= number);
                 }));
             }
             drop(engine);
@@ -304,7 +304,7 @@ fn what_is_there_is_ready_at_once() {
         let (mut tx, mut rx) = engine.channel::<u64>();
         assert_eq!(engine.clock().reached(Seq::ZERO).await, Ok(Seq::ZERO));
         let none: Progress = [].into_iter().collect();
-        assert_eq!(none.reached(Seq::MAX).await, Ok(Seq::MAX));
+        assert_eq!(none.wait_handled_async(Seq::MAX).await, Ok(Seq::MAX));
         assert_eq!(rx.handle_batch_async(0, |_, _| ()).await, Ok(0));
         tx.send_async(1).await.unwrap();
         assert_eq!(rx.recv_async().await, Ok((Seq::new(1), 1)));

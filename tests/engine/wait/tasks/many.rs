@@ -133,7 +133,7 @@ fn progress_waiters() {
                 tx.stamped().unwrap();
             }
             let mut waits: Vec<_> = (0..many)
-                .map(|at| progress.reached(Seq::new(1 + (at * 7919 % many) as u64)))
+                .map(|at| progress.wait_handled_async(Seq::new(1 + (at * 7919 % many) as u64)))
                 .collect();
             for wait in &mut waits {
                 poll_until_asleep(wait, &waker);
@@ -167,7 +167,7 @@ fn progress_waiters() {
             .map(|n| {
                 let (progress, clock, done) = (rx.progress(), engine.clock(), done.clone());
                 job(async move {
-                    assert!(progress.reached(Seq::new(n)).await.unwrap().get() >= n);
+                    assert!(progress.wait_handled_async(Seq::new(n)).await.unwrap().get() >= n);
                     assert!(clock.now().get() >= n && done.load(SeqCst) >= n);
                 })
             })

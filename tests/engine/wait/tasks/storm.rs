@@ -146,7 +146,9 @@ async fn disturb(engine: Engine, to: Address<Letter>, progress: Progress, mut ra
         let polls = random.usize(..16);
         match random.u64(..6) {
             0 => drop(poll_times(polls, clock.reached(ahead)).await.map(|got| got.unwrap())),
-            1 => drop(poll_times(polls, progress.reached(ahead)).await.map(|got| got.unwrap())),
+            1 => drop(
+                poll_times(polls, progress.wait_handled_async(ahead)).await.map(|got| got.unwrap()),
+            ),
             2 => {
                 let (tx, mut rx) = engine.channel::<u8>();
                 assert!(poll_times(polls, rx.recv_async()).await.is_none());

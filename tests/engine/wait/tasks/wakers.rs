@@ -104,7 +104,7 @@ fn a_waker_may_use_the_engine() {
                 let mut sending = full.send_async(round);
                 let mut far = clock.reached(Seq::MAX);
                 let mut near = clock.reached(next);
-                let mut handled = progress.reached(next);
+                let mut handled = progress.wait_handled_async(next);
                 // Polled until all are parked; what one waker does may be what another future waits for.
                 let mut is_sending = true;
                 for _ in 0..TILL_ASLEEP {
@@ -112,7 +112,10 @@ fn a_waker_may_use_the_engine() {
                     is_sending = is_sending && poll_once(&mut sending, &wakers[1]).is_pending();
                     assert!(poll_once(&mut far, &wakers[2]).is_pending());
                     assert_ne!(poll_once(&mut near, &wakers[3]), Poll::Ready(Err(WaitError)));
-                    assert_ne!(poll_once(&mut handled, &wakers[4]), Poll::Ready(Err(WaitError)));
+                    assert_ne!(
+                        poll_once(&mut handled, &wakers[4]).map(|it| it.is_ok()),
+                        Poll::Ready(false)
+                    );
                 }
                 let before = woken[0].load(SeqCst);
                 tx.send(round).unwrap();
