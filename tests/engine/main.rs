@@ -65,6 +65,8 @@ mod stats {
 /// Receivers, their progress, and merges.
 mod receive {
     mod behind;
+    mod collecting;
+    mod early_ends;
     mod look;
     mod loops;
     mod lost_by_a_stage;

@@ -9,7 +9,7 @@ use mainspring::supervise::{Child, Kept, Supervisor};
 use mainspring::{Engine, Event, Receiver};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-use super::support::{LONG, Nodes, connect, done, messages_of, pair, read_to_end};
+use super::support::{LONG, Nodes, connect, done, messages_of, pair, read_to_end, until};
 
 /// The next message or gap.
 fn next<T: Send + 'static>(receiver: &mut Receiver<T>) -> Result<T, Gap> {
@@ -111,7 +111,7 @@ fn handled_jobs_stay_handled_whatever_else_the_engine_carries() {
     let (seq, _) = receiver.messages().nth(149).unwrap();
     receiver.handled(seq);
     drop(receiver);
-    done(topic.flush()).unwrap();
+    done(topic.flush()).unwrap_err();
     assert_eq!(messages_of(&mut undelivered), Vec::from_iter(150..300));
 }
 
@@ -148,7 +148,7 @@ fn a_pool_acknowledges_exactly_the_finished_jobs() {
         let mut flushed = topic.flush();
         assert!(flushed.wait_timeout(Duration::from_millis(50)).is_none());
         drop(there);
-        done(flushed).unwrap();
+        done(flushed).unwrap_err();
         assert_eq!(messages_of(&mut undelivered), [2, 7]);
     }
 }
@@ -180,7 +180,7 @@ fn a_stuck_subscriber_hides_no_message_from_the_account_of_another() {
         senders[number as usize % 3].send_stamped(number).unwrap();
     }
     drop(receiver);
-    done(topic.flush()).unwrap();
+    done(topic.flush()).unwrap_err();
     assert_eq!(messages_of(&mut undelivered), Vec::from_iter(0..3000));
 }
 
@@ -201,7 +201,7 @@ fn a_removed_subscriber_learns_how_much_it_lacks() {
         assert_eq!(next(&mut receiver), Ok(0));
         sender.send_batch(1..500).unwrap();
         assert!(remove(&topic));
-        done(topic.flush()).unwrap();
+        done(topic.flush()).unwrap_err();
         assert_eq!(messages_of(&mut undelivered), Vec::from_iter(0..500));
 
         let gap = next(&mut receiver).unwrap_err();
@@ -220,4 +220,18 @@ fn a_dropped_publisher_tells_the_size_of_the_gap() {
     let got = read_to_end(&mut receiver).len() as u64;
     assert!(got < 5000);
     assert_eq!((got + receiver.missed(), topic.stats().undelivered), (5000, 5000));
+}
+
+#[test]
+fn a_flush_fails_once_for_each_handle_that_has_not_heard_of_a_loss() {
+    let (here, there) = pair();
+    let (topic, inbox) = connect::<u32>(&here, &there);
+    let earlier = topic.clone();
+    topic.publisher().send(7).unwrap();
+    drop(inbox);
+    until(|| topic.stats().undelivered == 1);
+
+    let flush = |topic: &Topic<u32>| done(topic.flush()).map_err(|it| it.undelivered);
+    assert_eq!(flush(&here.topic("messages").unwrap()), Err(1), "no flush has told it yet");
+    assert_eq!([&earlier, &earlier, &topic.clone()].map(flush), [Err(1), Ok(()), Ok(())]);
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use mainspring::node::{Node, Topic};
+use mainspring::node::{Node, Topic, TopicError};
 use mainspring::{Engine, SendTimeoutError, TrySendError};
 
 use crate::support::{connect, pair, until};
@@ -81,4 +81,41 @@ fn what_a_node_receives_gets_its_numbers_late_in_a_merge_too() {
         assert!(!mainspring::parts::has_places(there.engine()));
     });
     assert_eq!(merge.recv().unwrap().1, 7);
+}
+
+#[test]
+fn a_second_opening_fails_if_it_names_a_setting_that_is_not_in_force() {
+    let (node, _there) = pair();
+    let options = || node.topic_options();
+    let _first =
+        options().capacity(8).require_pool("a").require_pool("b").open::<u32>("jobs").unwrap();
+    let second = Duration::from_secs(1);
+    let others = [
+        ("schema", options().schema("1")),
+        ("message_max", options().message_max(1)),
+        ("capacity", options().capacity(16)),
+        ("capacity_bytes", options().capacity_bytes(1)),
+        ("slow", options().slow(mainspring::node::Slow::Skip)),
+        ("patience", options().patience(second)),
+        ("retain", options().retain(1)),
+        ("retain_bytes", options().retain_bytes(1)),
+        ("linger", options().capacity(8).linger(second)),
+        ("require_pool", options().require_pool("a").require_pool("c")),
+        ("job_timeout", options().job_timeout(second)),
+        ("redeliver", options().redeliver(0)),
+        ("temporary", options().temporary()),
+    ];
+    for (setting, options) in others {
+        assert_eq!(options.open::<u32>("jobs").unwrap_err(), TopicError::OtherSettings { setting });
+    }
+    let with_codec = options().open_with::<u32>("jobs", mainspring::node::Json);
+    assert_eq!(with_codec.unwrap_err(), TopicError::OtherSettings { setting: "codec" });
+
+    for equal in [options(), options().capacity(8), options().require_pool("b").redeliver(2)] {
+        equal.open::<u32>("jobs").unwrap();
+    }
+
+    let _service = node.service::<u32, u32>("sums").unwrap();
+    let service = options().capacity(8).open_service::<u32, u32>("sums");
+    assert_eq!(service.unwrap_err(), TopicError::OtherSettings { setting: "capacity" });
 }

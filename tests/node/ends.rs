@@ -97,7 +97,7 @@ fn a_publisher_loses_nothing_between_two_subscribers() {
         let mut receiver = there.topic::<u32>("messages").unwrap().subscribe().unwrap();
         known.extend(receiver.messages().take(100).map(|(_, number)| number));
         drop(receiver);
-        done(topic.flush()).unwrap();
+        done(topic.flush()).unwrap_err();
         known.extend(messages_of(&mut undelivered));
     }
     done(here.leave(LONG));
@@ -161,7 +161,7 @@ fn a_leave_with_unfinished_work_fails() {
     topic.broadcaster().send_batch(0..3).unwrap();
     receiver.messages().nth(1).unwrap();
     assert!(!done(there.leave(Duration::from_millis(50))));
-    done(topic.flush()).unwrap();
+    done(topic.flush()).unwrap_err();
     assert_eq!(messages_of(&mut undelivered), [1, 2]);
 }
 

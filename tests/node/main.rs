@@ -31,6 +31,7 @@ mod regressions;
 #[cfg(target_os = "linux")]
 mod routes;
 mod services;
+mod short_lives;
 #[cfg(target_os = "linux")]
 #[path = "../support/skipped.rs"]
 mod skipped;

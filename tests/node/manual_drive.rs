@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use mainspring::node::{Node, Waiting};
 use mainspring::{Drive, Engine};
 
-use super::support::{LONG, Nodes, connect, done, messages_of, read_to_end};
+use super::support::{LONG, Nodes, connect, done, messages_of, read_to_end, until};
 
 /// The node "here", whose engine the test drives, and "there".
 fn pair() -> (Node, Node) {
@@ -41,8 +41,13 @@ fn a_local_subscriber_that_drains_gets_what_was_sent() {
     let mut drained = topic.drain(&receiver);
     assert_eq!(drained.wait_timeout(Duration::ZERO), None);
     here.engine().run_until_idle();
-    assert_eq!(read_to_end(&mut receiver), [0, 1, 2]);
+    let reading = std::thread::spawn(move || read_to_end(&mut receiver));
     assert!(drive(&here, drained));
+    until(|| {
+        here.engine().run_until_idle();
+        reading.is_finished()
+    });
+    assert_eq!(reading.join().unwrap(), [0, 1, 2]);
 }
 
 #[test]
@@ -53,7 +58,7 @@ fn a_removed_subscriber_leaves_its_messages_in_the_account() {
     receiver.stage();
     (0..3).for_each(|number| publisher.send(number).unwrap());
     assert!(topic.remove(&topic.subscribers()[0].address));
-    drive(&here, topic.flush()).unwrap();
+    assert_eq!(drive(&here, topic.flush()).unwrap_err().undelivered, 3);
     here.engine().run_until_idle();
     assert_eq!(messages_of(&mut undelivered), [0, 1, 2]);
     assert_eq!(topic.stats().unheard, 0);
@@ -67,6 +72,6 @@ fn broadcasts_that_never_get_a_number_are_counted_as_undelivered() {
     here.engine().run_until_idle();
     (0..3).for_each(|number| publisher.send(number).unwrap());
     drop(receiver);
-    done(topic.flush()).unwrap();
+    assert_eq!(done(topic.flush()).unwrap_err().undelivered, 3);
     assert_eq!((topic.stats().undelivered, undelivered.missed()), (3, 3));
 }

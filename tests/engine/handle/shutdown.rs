@@ -2,6 +2,7 @@
 
 mod accounts;
 mod again;
+mod at_work;
 mod blocked;
 mod handled;
 mod jobs;

@@ -50,7 +50,7 @@ fn a_receiver_behind_another_gets_nothing_too_early() {
     engine.run_until_idle();
     assert!(rx.is_closed());
     assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
-    drop(first);
+    first.retire();
     let last = rx.try_recv().unwrap();
     assert_eq!(last.1, 6);
     assert_eq!(rx.try_recv(), Err(TryRecvError::Closed));
@@ -90,7 +90,7 @@ fn a_batch_stops_at_the_bound() {
     plain.send_batch(0..4).unwrap();
     engine.run_until_idle();
     assert_eq!(rx.try_handle_batch(9, |_, _| {}), nothing);
-    drop(first);
+    first.retire();
     assert_eq!(rx.try_handle_batch(3, |_, _| {}), Ok(3));
     assert_eq!(rx.try_handle_batch(9, |_, _| {}), Ok(1));
 }
@@ -177,9 +177,9 @@ fn a_diamond_keeps_its_order() {
     });
 }
 
-/// Goal: dropping a receiver releases the receivers behind it, also a parked one.
+/// Goal: retiring a receiver releases the receivers behind it, also a parked one.
 #[test]
-fn a_dropped_receiver_releases_its_dependents() {
+fn a_retired_receiver_releases_its_dependents() {
     to_the_end(|| {
         let engine = Engine::new();
         let (mut tx, mut first) = engine.channel();
@@ -190,7 +190,7 @@ fn a_dropped_receiver_releases_its_dependents() {
         let kicks = parts::pass_requests(&engine);
         let receives = thread::spawn(move || rx.recv());
         until_kicked_since(&engine, kicks);
-        drop(first);
+        first.retire();
         assert_eq!(receives.join().unwrap(), Ok((number, 2)));
     });
 }

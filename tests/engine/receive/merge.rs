@@ -364,7 +364,7 @@ fn ties_hold_in_a_merge() {
     to_first.send(5).unwrap();
     engine.run_until_idle();
     assert_eq!(all.try_recv_event(), Err(TryRecvError::Empty));
-    drop(first);
+    first.retire();
     assert_eq!(all.try_recv_event(), Ok(Event::Clock(seq(5))));
 }
 

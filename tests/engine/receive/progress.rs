@@ -180,13 +180,14 @@ fn a_set_is_as_far_as_the_last_of_it() {
     engine.run_until_idle();
     assert_eq!(rx2.try_recv(), Ok((seq(2), ())));
     assert_eq!(all.now(), seq(0));
-    drop(rx);
+    drop((tx, tx2));
     engine.run_until_idle();
+    assert_eq!(rx.into_iter().count(), 1);
     assert_eq!(all.now(), seq(1));
     assert_eq!(all.wait_handled_timeout(seq(2), SOON), Err(HandledTimeoutError::Timeout));
-    drop(rx2);
+    assert_eq!(rx2.into_iter().count(), 0);
     assert_eq!(all.now(), Seq::MAX);
-    assert_eq!(all.wait_handled(seq(1000)), Ok(Seq::MAX));
+    assert_eq!(all.wait_handled(seq(1000)), Ok(seq(1000)));
 }
 
 /// Goal: a wait for progress ends when the receiver asks for more, when the clock moves while the receiver is parked,
@@ -216,12 +217,12 @@ fn a_wait_for_progress_ends() {
         tx.send_stamped(0).unwrap();
         let waits = wait(4);
         drop(rx);
-        assert_eq!(waits.join().unwrap(), Ok(Seq::MAX));
+        assert_eq!(waits.join().unwrap(), Err(HandledError::Ended { handled: seq(3) }));
         let waits = thread::spawn({
             let progress = engine.receiver::<()>().progress();
             move || progress.wait_handled(seq(1000))
         });
-        assert_eq!(waits.join().unwrap(), Ok(Seq::MAX));
+        assert!(matches!(waits.join().unwrap(), Err(HandledError::Ended { .. })));
     });
 }
 

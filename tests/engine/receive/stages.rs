@@ -231,15 +231,6 @@ fn only_what_was_received_can_be_declared() {
     assert_eq!(progress.now(), noticed);
 }
 
-/// Goal: a journal that forgot to become a stage fails at once, since others could overtake it.
-#[test]
-#[should_panic(expected = "`Receiver::stage` comes first")]
-fn only_a_stage_declares() {
-    let mut journal = by_hand().receiver::<u8>();
-    drop(journal.progress());
-    journal.handled(seq(1));
-}
-
 /// Goal: of two stages in front, the living one still counts, up to where the dead one ended.
 #[test]
 fn a_living_stage_beside_a_dead_one_counts() {

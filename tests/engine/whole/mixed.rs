@@ -1,7 +1,7 @@
 //! All features of the engine at once, on real threads and tasks, while signals suspend the threads at random.
 //!
 //! ```text
-//!   authors ──┬─ senders, a shared sender, an outbox ──▶ audit ◀── desk is behind it
+//!   authors ──┬─ senders, a shared sender, an outbox ──▶ audit ◀── desk, in most rounds behind it
 //!             ├─ broadcasts ─▶ a group that audit joins and leaves, and a chart may skip in; a group of workers
 //!             ├─ new channels ─▶ a merge, which is read as a stream
 //!             └─ jobs ─▶ a shared receiver, whose futures are cancelled
@@ -61,6 +61,7 @@ struct World {
     /// Of the audit, the desk and the shared receiver.
     addresses: [Address<Message>; 3],
     audited: Progress,
+    is_desk_behind: bool,
     quotes: Group<Message>,
     workers: Group<Message>,
     /// Holds the highest number that its publisher knew.
@@ -150,6 +151,7 @@ fn round(seed: u64) {
     let world = Arc::new(World {
         addresses: std::array::from_fn(|index| receivers[index].address()),
         audited: receivers[0].progress(),
+        is_desk_behind: seed % 4 != 2,
         quotes: engine.group(),
         workers: engine.group(),
         state: engine.slot(),
@@ -160,7 +162,9 @@ fn round(seed: u64) {
         engine,
     });
     let [audit, mut desk, jobs]: [_; 3] = receivers.try_into().unwrap();
-    desk.behind(std::slice::from_ref(&world.audited)).unwrap();
+    if world.is_desk_behind {
+        desk.behind(std::slice::from_ref(&world.audited)).unwrap();
+    }
     world.workers.join(&world.addresses[2]).unwrap();
     let (inputs, new_inputs) = world.engine.channel();
     let ends = Ends {
@@ -180,7 +184,9 @@ fn round(seed: u64) {
         }));
     };
     spawn(Box::new(|world, rng| readers::read(world, rng, audit, None)));
-    spawn(Box::new(|world, rng| readers::read(world, rng, desk, Some(&world.audited))));
+    spawn(Box::new(|world, rng| {
+        readers::read(world, rng, desk, world.is_desk_behind.then_some(&world.audited))
+    }));
     spawn(Box::new(|world, _| readers::read_merge(world, new_inputs)));
     if seed % 2 == 1 {
         let chart = world.quotes.subscribe_skipping();

@@ -98,7 +98,7 @@ fn a_removed_member_ahead_delays_no_receiver() {
     assert_eq!(ahead.try_recv(), Err(TryRecvError::Empty), "it misses the message");
     assert_eq!(ahead.missed(), 1);
     assert_eq!(ahead.progress().now(), seq(1), "it has nothing left to handle");
-    assert_eq!(behind.try_recv(), Ok((seq(1), 1)));
+    assert_eq!(behind.try_recv(), Err(TryRecvError::Notice), "the message was not checked");
 }
 
 /// Goal: nor does a message whose clone panicked.

@@ -235,7 +235,8 @@ fn a_node_retains_no_more_than_its_limit_in_bytes() {
         let topic = here.topic_options().retain_bytes(7000).open::<Bytes>("ticks").unwrap();
         let mut feed = topic.broadcaster();
         (0..10).for_each(|number| _ = feed.send_stamped(tick(number)).unwrap());
-        let mut late = ticks(there, Slow::Wait).subscribe_options().retained().open().unwrap();
+        let ticks = there.topic::<Bytes>("ticks").unwrap();
+        let mut late = ticks.subscribe_options().retained().open().unwrap();
         assert!((7..10).all(|number| next(&mut late) == tick(number)));
     });
 }

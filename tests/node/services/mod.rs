@@ -1,5 +1,6 @@
 //! Requests, pools and feeds. Most tests run twice: with the other end on another node, and on the same one.
 
+mod absent_pools;
 mod feeds;
 mod keys;
 mod limits;
@@ -9,6 +10,7 @@ mod publishers;
 mod recalls;
 mod requests;
 mod restarts;
+mod shared_workers;
 mod time_limits;
 
 use mainspring::Receiver;

@@ -82,7 +82,7 @@ fn a_job_of_lost_workers_is_repeated_and_then_undelivered() {
             done(jobs.wait_for_subscribers(2)).unwrap();
             present = successor;
         }
-        done(jobs.flush()).unwrap();
+        assert_eq!(done(jobs.flush()).unwrap_err().undelivered, 1);
         let lost = undelivered.try_recv().unwrap().1;
         assert_eq!(
             (lost.message, lost.seq, lost.reason),
@@ -105,7 +105,7 @@ fn a_job_that_ends_each_of_its_workers_costs_no_other_job() {
             thread::spawn(move || inbox.messages().any(|(_, job)| job.message == 50));
         }
 
-        done(jobs.flush()).unwrap();
+        assert_eq!(done(jobs.flush()).unwrap_err().undelivered, 1);
         assert_eq!(messages_of(&mut undelivered), [50]);
     });
 }
@@ -125,7 +125,7 @@ fn the_jobs_of_a_pool_that_loses_its_last_worker_are_undelivered() {
         let name = jobs.subscribers().remove(0).address;
         assert!(here.engine().sender(&name).is_err());
         drop(inbox);
-        done(jobs.flush()).unwrap();
+        done(jobs.flush()).unwrap_err();
         let mut lost = messages_of(&mut undelivered);
         lost.sort_unstable();
         assert!(lost.iter().copied().eq(1..30), "{lost:?}");
@@ -181,7 +181,7 @@ fn a_job_that_a_worker_sets_aside_is_not_repeated() {
         let jobs = here.topic::<u32>("jobs").unwrap();
         let (mut undelivered, mut publisher) = (jobs.undelivered(), jobs.publisher());
         (0..10).for_each(|job| publisher.send(job).unwrap());
-        done(jobs.flush()).unwrap();
+        assert_eq!(done(jobs.flush()).unwrap_err().undelivered, 1);
         let lost = undelivered.try_recv().unwrap().1;
         assert_eq!((lost.message, lost.reason), (3, Undeliverable::SetAside));
         assert_eq!(jobs.stats().undelivered, 1);
@@ -262,7 +262,7 @@ fn no_job_that_is_given_back_counts_as_finished() {
             thread::sleep(Duration::from_micros(u64::from(job % 20)));
             assert!(theirs.give_back(&inbox, seq));
         }
-        done(jobs.flush()).unwrap();
+        done(jobs.flush()).unwrap_err();
         assert_eq!(jobs.stats().undelivered, u64::from(JOBS));
     });
 }

@@ -42,7 +42,7 @@ fn the_jobs_are_undelivered_when_the_time_is_up() {
         let (mut undelivered, inbox) = (jobs.undelivered(), worker(there, "a", 1));
         jobs.publisher().send(7).unwrap();
         drop(inbox);
-        done(jobs.flush()).unwrap();
+        assert_eq!(done(jobs.flush()).unwrap_err().undelivered, 1);
         let lost = undelivered.try_recv().unwrap().1;
         assert_eq!((lost.message, lost.reason), (7, Undeliverable::Ended(Ended::Dropped)));
     });
@@ -126,7 +126,12 @@ fn a_required_pool_outlasts_the_time_of_other_pools() {
 
         let mut late = worker(there, "a", 1);
         jobs.publisher().send(8).unwrap();
-        assert_eq!((next(&mut late).message, jobs.stats().undelivered), (7, 1));
+        assert_eq!([(); 2].map(|()| next(&mut late).message), [7, 8]);
+        let missed = next(&mut undelivered);
+        assert_eq!(
+            (missed.message, missed.reason),
+            (8, Undeliverable::NoWorker { pool: "b".to_owned() })
+        );
     });
 }
 

@@ -34,8 +34,8 @@ fn each_job_has_its_own_outcome() {
     drop(dying);
     good.recv().unwrap_err();
 
-    assert_eq!([1, 2, 3].map(|job| outcome(&progress, job)), [Err(Timeout), ended_at(1), Ok(())]);
-    assert_eq!((progress.now(), progress.wait_handled(seq(2))), (seq(3), Ok(seq(3))));
+    assert_eq!([1, 2, 3].map(|job| outcome(&progress, job)), [Err(Timeout), ended_at(0), Ok(())]);
+    assert_eq!(progress.now(), seq(0), "the first job still runs");
     hung.recv().unwrap_err();
     assert_eq!(outcome(&progress, 1), Ok(()));
 }
@@ -150,7 +150,7 @@ fn a_broadcast_whose_clone_panics_is_not_handled() {
 }
 
 #[test]
-fn a_collection_leaves_out_only_a_worker_that_has_ended_cleanly() {
+fn only_a_worker_that_has_ended_cleanly_has_reached_each_number() {
     for (has_closed, reads, expected) in
         [(true, 2, Ok(())), (true, 1, ended_at(0)), (true, 0, ended_at(0)), (false, 2, ended_at(1))]
     {
@@ -167,7 +167,7 @@ fn a_collection_leaves_out_only_a_worker_that_has_ended_cleanly() {
         assert_eq!(outcome(&both, 2), expected.and(Err(Timeout)));
         feed.handle_batch(1, |_, _| ()).unwrap();
         assert_eq!(outcome(&both, 2), expected);
-        assert!(matches!(outcome(&alone, 2), Err(Ended { .. })));
+        assert_eq!(outcome(&alone, 2), expected);
     }
 }
 

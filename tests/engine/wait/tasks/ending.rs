@@ -87,8 +87,8 @@ fn an_end_wakes_every_task() {
             let (progress, seq) = (rx.progress(), tx.send_stamped(7).unwrap());
             let counted = ended.clone();
             jobs.push(job(async move {
-                assert_eq!(progress.wait_handled_async(seq).await, Ok(Seq::MAX));
-                assert_eq!(progress.wait_handled_async(Seq::MAX).await, Ok(Seq::MAX));
+                assert!(progress.wait_handled_async(seq).await.is_err());
+                assert!(progress.wait_handled_async(Seq::MAX).await.is_err());
                 counted.fetch_add(1, SeqCst);
             }));
             others.push(Box::new((rx, forwarder, follower)));

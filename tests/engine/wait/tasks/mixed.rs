@@ -129,6 +129,7 @@ fn a_wait_goes_on_in_another_executor() {
                 let mut jobs: Vec<Job> = vec![
                     Box::pin(async move {
                         assert_eq!(rx.recv_async().await.map(|(_, n)| n), Ok(1));
+                        rx.handled(Seq::MAX);
                         drop(rx);
                     }),
                     Box::pin(async move { full.send_async(2).await.unwrap() }),

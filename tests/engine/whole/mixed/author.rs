@@ -226,7 +226,8 @@ impl Author<'_> {
         let World { quotes, addresses: [audit, ..], .. } = self.world;
         quotes.join(audit).unwrap();
         self.broadcast();
-        if self.rng.bool() {
+        // A removal would end the receiver behind the audit.
+        if self.world.is_desk_behind || self.rng.bool() {
             quotes.leave(audit)
         } else {
             quotes.remove(audit)

@@ -1,0 +1,81 @@
+//! A quiet close waits for a receiver without a `Progress` that still works on a message, but not for ever.
+
+use std::sync::mpsc;
+use std::task::Poll;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use mainspring::{Engine, Merge, Receiver};
+
+use crate::support::executors::{counter, poll_once, poll_till_parked};
+use crate::support::to_the_end;
+
+const LONG: Duration = Duration::from_secs(600);
+
+#[test]
+fn the_result_of_the_last_request_is_received() {
+    type Recv = fn(Receiver<u32>) -> Box<dyn FnMut() -> Option<u32>>;
+    let forms: [Recv; 3] = [
+        |mut inbox| Box::new(move || Some(inbox.recv().ok()?.1)),
+        |inbox| {
+            let mut merge = Merge::from(inbox);
+            Box::new(move || Some(merge.recv().ok()?.1))
+        },
+        |inbox| {
+            let shared = inbox.into_shared();
+            Box::new(move || Some(shared.recv().ok()?.1))
+        },
+    ];
+    for form in forms {
+        to_the_end(move || {
+            let engine = Engine::new();
+            let ((mut requests, inbox), (mut results, outbox)) =
+                (engine.channel(), engine.channel());
+            let ((has_begun, begun), (go_on, may_go_on)) = (mpsc::channel(), mpsc::channel());
+            thread::spawn(move || {
+                for request in std::iter::from_fn(form(inbox)) {
+                    has_begun.send(()).unwrap();
+                    may_go_on.recv().unwrap();
+                    results.send(request).unwrap();
+                }
+            });
+            let writer = thread::spawn(move || outbox.into_iter().count());
+            requests.send(7).unwrap();
+            begun.recv().unwrap();
+
+            let mut closing = Box::pin(engine.close_when_quiet_async(LONG));
+            let (waker, _) = counter();
+            (0..5).for_each(|_| assert!(matches!(poll_once(&mut closing, &waker), Poll::Pending)));
+            go_on.send(()).unwrap();
+            assert!(smol::future::block_on(closing).is_clean());
+            assert_eq!(writer.join().unwrap(), 1);
+        });
+    }
+}
+
+#[test]
+fn the_callers_own_receivers_cost_one_second_together() {
+    to_the_end(|| {
+        let engine = Engine::new();
+        let mut channels: Vec<_> = (0..1000).map(|_| engine.channel()).collect();
+        for (sender, receiver) in &mut channels {
+            sender.send(()).and(Ok(receiver.recv())).unwrap().unwrap();
+        }
+        let began = Instant::now();
+        assert!(engine.close_when_quiet(LONG).is_clean());
+        assert!((Duration::from_secs(1)..LONG / 2).contains(&began.elapsed()));
+    });
+}
+
+#[test]
+fn a_receiver_that_has_had_no_message_or_waits_for_one_costs_no_wait() {
+    let engine = Engine::new();
+    let ((_unused, _never_read), (mut sender, mut receiver)) =
+        (engine.channel::<()>(), engine.channel());
+    sender.send(()).unwrap();
+    receiver.recv().unwrap();
+    let (mut receiving, (waker, _)) = (receiver.recv_async(), counter());
+    poll_till_parked(&mut receiving, &waker);
+    let closed = poll_once(&mut Box::pin(engine.close_when_quiet_async(LONG)), &waker);
+    assert!(matches!(closed, Poll::Ready(report) if report.is_clean()));
+}
