@@ -32,7 +32,7 @@ fn park(future: impl Future + Unpin) -> Option<Arc<WakeUps>> {
 fn a_task_wakes_for_a_mark_while_its_shard_is_held() {
     let engine = engine(1, 1);
     let (mut rx, marker) = (engine.receiver::<u64>(), engine.marker());
-    let mut reached = rx.progress().reached(Seq::new(1));
+    let mut reached = rx.progress().wait_handled_async(Seq::new(1));
     hold_shard(&rx.address(), || {
         let marking = thread::spawn(move || marker.mark().unwrap());
         let parked = park(&mut reached);

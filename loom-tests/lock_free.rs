@@ -126,7 +126,7 @@ fn a_suspended_report_stops_no_sender() {
 fn a_suspended_waiter_stops_no_sender() {
     beside(|Ends { engine, mut tx, progress }| {
         tx.send(1).unwrap();
-        poll_once(progress.reached(Seq::new(1_000)));
+        poll_once(progress.wait_handled_async(Seq::new(1_000)));
         let mut reached = std::pin::pin!(engine.clock().reached(Seq::new(1_000)));
         poll_once(&mut reached);
         tx.send(2).unwrap();

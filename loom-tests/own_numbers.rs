@@ -275,7 +275,7 @@ fn a_waiter_for_progress_ends_after_a_reservation() {
     let progress = rx.progress();
     tx.send_stamped(1).unwrap();
     let mark = engine.marker().mark().unwrap();
-    let waiter = thread::spawn(move || progress.wait_for(mark));
+    let waiter = thread::spawn(move || progress.wait_handled(mark));
     assert!(rx.try_recv().is_ok() && rx.try_recv().is_err());
     pass_each_shard(&engine);
     assert_eq!(waiter.join().unwrap(), Ok(mark));

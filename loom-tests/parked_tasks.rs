@@ -174,14 +174,14 @@ fn is_watched(engine: &Engine) -> (Sender<u64>, Receiver<u64>, Progress) {
     tx.send_batch([1, 2, 3]).unwrap();
     tx.stamped().unwrap();
     rx.recv().unwrap();
-    assert!(poll(&mut progress.reached(Seq::new(1)), &ThreadWaker::new()).is_pending());
+    assert!(poll(&mut progress.wait_handled_async(Seq::new(1)), &ThreadWaker::new()).is_pending());
     (tx, rx, progress)
 }
 
 fn a_waiter_on_fences_wakes_for_a_progress() {
     must_reach(&["slept"]);
     let (_tx, mut rx, progress) = is_watched(&engine(4, 2));
-    let waiter = thread::spawn(move || block_on(progress.reached(Seq::new(1))).unwrap());
+    let waiter = thread::spawn(move || block_on(progress.wait_handled_async(Seq::new(1))).unwrap());
     rx.recv().unwrap();
     waiter.join().unwrap();
 }

@@ -94,7 +94,7 @@ fn a_wait_for_progress_ends() {
     let progress = rx.progress();
     stamp_by_pass(&mut tx, 1);
     assert!(rx.recv().is_ok());
-    let watcher = thread::spawn(move || progress.wait_for(1.into()).unwrap());
+    let watcher = thread::spawn(move || progress.wait_handled(1.into()).unwrap());
     assert!(rx.try_recv().is_err());
     watcher.join().unwrap();
     drop((tx, rx));
@@ -106,7 +106,7 @@ fn a_wait_for_a_parked_receiver_ends_with_the_clock() {
     let mut rx = engine.receiver::<u64>();
     let (mut elsewhere, other) = engine.channel::<u64>();
     let progress = rx.progress();
-    let watcher = thread::spawn(move || progress.wait_for(2.into()).unwrap());
+    let watcher = thread::spawn(move || progress.wait_handled(2.into()).unwrap());
     elsewhere.send(1).unwrap();
     elsewhere.send(2).unwrap();
     watcher.join().unwrap();

@@ -180,7 +180,7 @@ fn a_waiter_for_progress_ends_beside_a_sweep() {
     unread.recv().unwrap();
     out.send(target, 1).unwrap();
     let sweeper = sweep_beside(&engine);
-    assert_eq!(progress.wait_for(Seq::new(2)), Ok(Seq::new(2)));
+    assert_eq!(progress.wait_handled(Seq::new(2)), Ok(Seq::new(2)));
     sweeper.join().unwrap();
 }
 

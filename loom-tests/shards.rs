@@ -77,7 +77,7 @@ fn a_kept_floor_covers_its_runs() {
         move || assert_eq!(progress.now(), Seq::ZERO, "nothing is handled")
     });
     stamp_by_pass(&mut tx, 1);
-    let mut reached = progress.reached(Seq::new(1));
+    let mut reached = progress.wait_handled_async(Seq::new(1));
     assert!(crate::tasks::poll(&mut reached, &crate::tasks::ThreadWaker::new()).is_pending());
     stamp_by_pass(&mut tx, 2);
     reader.join().unwrap();

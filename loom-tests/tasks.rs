@@ -279,7 +279,7 @@ fn a_task_wakes_for_the_progress_after_another() {
     stamp_by_pass(&mut tx, 0);
     stamp_by_pass(&mut tx, 1);
     let waiter = thread::spawn(move || {
-        assert!(block_on(progress.reached(Seq::new(2))).unwrap().get() >= 2);
+        assert!(block_on(progress.wait_handled_async(Seq::new(2))).unwrap().get() >= 2);
     });
     assert!(rx.recv().is_ok() && rx.recv().is_ok());
     assert!(rx.try_recv().is_err());
@@ -297,10 +297,10 @@ fn waits_for_different_progress_end() {
     stamp_by_pass(&mut tx, 1);
     assert!(rx.recv().is_ok());
     let first = thread::spawn(move || {
-        progress.wait_for(Seq::new(1)).unwrap();
+        progress.wait_handled(Seq::new(1)).unwrap();
     });
     let second = thread::spawn(move || {
-        block_on(progress_too.reached(Seq::new(2))).unwrap();
+        block_on(progress_too.wait_handled_async(Seq::new(2))).unwrap();
     });
     // The receiver handles the second message, and the first is done.
     assert!(rx.recv().is_ok());
@@ -321,7 +321,7 @@ fn a_wait_for_the_progress_of_another_lane_ends() {
     stamp_by_pass(&mut elsewhere, 1);
     assert!(rx.recv().is_ok());
     let watcher = thread::spawn(move || {
-        block_on(progress.reached(Seq::new(2))).unwrap();
+        block_on(progress.wait_handled_async(Seq::new(2))).unwrap();
     });
     assert!(rx.try_recv().is_err());
     watcher.join().unwrap();

@@ -668,10 +668,17 @@ enum mainspring_status mainspring_node_leave(const struct mainspring_node *node,
                                              struct mainspring_pending **out);
 
 /**
- * Frees a node, or NULL. A node that has not left ends at once, and its topics close. Blocks until its thread has
- * ended. One thread.
+ * Frees a node, or NULL. Its topics close. Blocks until its thread has ended. One thread.
+ *
+ * A node that has not left first waits while other nodes handle its messages: five seconds at most, or one second
+ * without progress. Only `mainspring_node_leave` tells whether a message was lost.
  */
 enum mainspring_status mainspring_node_free(struct mainspring_node *node);
+
+/**
+ * Frees a node, or NULL, without waiting for its messages. Blocks until its thread has ended. One thread.
+ */
+enum mainspring_status mainspring_node_abort(struct mainspring_node *node);
 
 /**
  * Makes a sender to all subscribers. The caller owns it. Never blocks. Any threads.
@@ -723,8 +730,16 @@ enum mainspring_status mainspring_topic_running_subscribers(const struct mainspr
 /**
  * Returns a result that is done when each message so far is handled or undelivered. The caller owns it. Never blocks.
  * Any threads.
+ *
+ * The result is MAINSPRING_LOST if a message was undelivered since the last flush.
  */
 enum mainspring_status mainspring_topic_flush(const struct mainspring_topic *topic, struct mainspring_pending **out);
+
+/**
+ * Forgets a pool without a worker, so that the jobs which it misses are no longer undelivered. Does nothing if there
+ * is no such pool. The caller keeps the topic and the name. Never blocks. Any threads.
+ */
+enum mainspring_status mainspring_topic_forget_pool(const struct mainspring_topic *topic, mainspring_text name);
 
 /**
  * Frees a topic, or NULL. Its senders and receivers go on. Never blocks. One thread.
@@ -771,7 +786,7 @@ enum mainspring_status mainspring_receiver_recv_event(const struct mainspring_re
  * `handler` runs on the calling thread. It may send, and must not throw, jump out, or free this receiver.
  *
  * A message counts as handled when `handler` has returned for it, so a crash after that loses it. To write a batch
- * after this call, subscribe with stage=true, and call `mainspring_receiver_handled` when the batch is written.
+ * after the call, take `mainspring_receiver_collect`.
  */
 enum mainspring_status mainspring_receiver_recv_batch(const struct mainspring_receiver *receiver,
                                                       size_t max,
@@ -781,6 +796,20 @@ enum mainspring_status mainspring_receiver_recv_batch(const struct mainspring_re
                                                       int64_t timeout_ms,
                                                       const struct mainspring_waiter *waiter,
                                                       size_t *count);
+
+/**
+ * Receives up to `max` messages: `messages` gets an array of `count` events. The receiver owns them until it next
+ * receives. Blocks until there is the first one. One thread.
+ *
+ * The messages count as handled when the receiver is asked again, or at `mainspring_receiver_handled`. So a pool
+ * repeats the batch of a worker that crashes while it writes them.
+ */
+enum mainspring_status mainspring_receiver_collect(const struct mainspring_receiver *receiver,
+                                                   size_t max,
+                                                   int64_t timeout_ms,
+                                                   const struct mainspring_waiter *waiter,
+                                                   const struct mainspring_event **messages,
+                                                   size_t *count);
 
 /**
  * Returns how many messages the receiver has missed. A gap of unknown size counts as one. The caller keeps the

@@ -87,8 +87,8 @@ pub enum Event {
     },
     /// A later process has the name of this node, which is no member any more.
     Replaced,
-    /// A topic no longer reports the jobs that a pool misses. The pool has had no worker for an hour, or the program has
-    /// asked for that, or the topic is unused.
+    /// A topic no longer reports the jobs that a pool misses. The pool has had no worker for an hour, or the program
+    /// has asked for that, or the topic is unused.
     PoolForgotten {
         /// The topic.
         topic: String,

@@ -19,9 +19,9 @@
 //!
 #![cfg_attr(doc, doc = links!(
     Builder::cut_timeout, Builder::runtime, Builder::state_dir, Builder::subscriptions_max, Builder::unhandled_max,
-    Engine::close, Gap, Node, Node::events, Node::id, Node::leave, Node::topic, Publisher::send,
+    Engine::close, Gap, Node, Node::abort, Node::events, Node::id, Node::leave, Node::topic, Publisher::send,
     Publisher::send_or_return, Receiver::close, SharedPublisher, Topic, Topic::attached, Topic::broadcaster,
-    Topic::drain, Topic::flush, Topic::group, Topic::remove, Topic::slowest, Topic::subscribe, Topic::undelivered,
+    Topic::drain, Topic::flush, Topic::group, Topic::remove, Topic::slowest, Topic::undelivered,
     Topic::wait_for_running_subscribers, Topic::wait_for_subscribers, TopicOptions::capacity, TopicOptions::message_max,
     TopicStats::unheard, Undeliverable, mainspring::Outbox, mainspring::Receiver::handled, mainspring::Receiver::missed,
     mainspring::SharedReceiver,
@@ -427,10 +427,9 @@ impl Node {
     /// What is not handled in time is undelivered. Telling the other nodes can take a second or two more.
     ///
     /// The result is false if a message of this node was ever undelivered, a subscriber has not finished step 1, or the
-    /// last state of an object has not arrived. It is also false if a [`Publisher`] may have missed a subscriber that ran
-    /// before this node, if a topic has lost its subscribers since the call,
-    /// and a broadcast has found none, or if the end of a [registered](Self::register) device has not reached a
-    /// monitor in time.
+    /// last state of an object has not arrived. It is also false if a [`Publisher`] may have missed a subscriber that
+    /// ran before this node, if a topic has lost its subscribers since the call, and a broadcast has found none, or if
+    /// the end of a [registered](Self::register) device has not reached a monitor in time.
     ///
     /// ```
     /// # let folder = tempfile::tempdir()?;

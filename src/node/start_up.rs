@@ -4,8 +4,9 @@
 //! many subscriptions each member has, and compares that with those that have arrived. It begins to ask with its first
 //! publisher. A node that makes none in its first seconds never asks.
 //!
-//! The start-up is *over* when all members have stated their subscriptions. Publishers wait for that, but are *released*
-//! after some seconds. What they send before it is over may miss a subscriber, so that `leave` has to say so.
+//! The start-up is *over* when all members have stated their subscriptions. Publishers wait for that, but are
+//! *released* after some seconds. What they send before it is over may miss a subscriber, so that `leave` has to say
+//! so.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -16,6 +17,7 @@ use tokio::sync::watch;
 
 use super::identity::NodeId;
 use super::stats::NodeStats;
+use super::time::real_now;
 use crate::sync::{Sleep, Waiting};
 
 /// How long after the node's start a publisher waits at most.
@@ -45,7 +47,7 @@ struct State {
 impl StartUp {
     pub(super) fn new() -> Self {
         Self {
-            began: Instant::now(),
+            began: real_now(),
             is_released: watch::Sender::new(false),
             is_over: AtomicBool::new(false),
             state: Mutex::default(),

@@ -6,3 +6,8 @@ use std::time::Instant;
 pub(super) fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
+
+/// The time for a thread that blocks, and so would keep a virtual time from moving.
+pub(super) fn real_now() -> Instant {
+    Instant::now()
+}

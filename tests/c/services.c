@@ -262,6 +262,37 @@ static void a_batch_is_handled_by_its_handler_without_a_stage(void) {
     OK(mainspring_receiver_free(worker));
 }
 
+static void a_pool_repeats_a_collected_batch_unless_its_worker_has_asked_again(void) {
+    mainspring_receiver *first = subscribe(LIST("pool=writers"));
+    const mainspring_event *jobs;
+    size_t count;
+    IS(INVALID_ARGUMENT, mainspring_receiver_collect(first, 0, LONG, NULL, &jobs, &count));
+    IS(TIMEOUT, mainspring_receiver_collect(first, 8, 0, waiter, &jobs, &count));
+    ASSERT(!jobs && count == 0);
+    for (const char **text = LIST("written", "collected"); *text; text++) {
+        publish(*text);
+        OK(mainspring_receiver_collect(first, 8, LONG, NULL, &jobs, &count));
+        ASSERT(count == 1 && jobs[0].kind == MAINSPRING_MESSAGE && has(jobs[0].data, jobs[0].len, *text));
+    }
+    mainspring_receiver *second = subscribe(LIST("pool=writers"));
+    OK(mainspring_receiver_free(first));
+    expect_job(second, "collected", 1);
+    OK(mainspring_receiver_free(second));
+}
+
+static void a_flush_fails_once_for_the_jobs_of_a_pool_that_is_forgotten(void) {
+    mainspring_receiver *auditor = subscribe(NULL);
+    for (int is_forgotten = 0; is_forgotten < 2; is_forgotten++) {
+        publish("job");
+        expect_message(auditor, "job");
+        OK(mainspring_receiver_handled(auditor));
+        OK(mainspring_topic_forget_pool(out, "printers"));
+        OK(mainspring_topic_flush(out, &pending));
+        ASSERT(finish(pending) == (is_forgotten ? MAINSPRING_OK : MAINSPRING_LOST));
+    }
+    OK(mainspring_receiver_free(auditor));
+}
+
 static void a_pool_repeats_the_batch_that_a_stage_has_not_declared(void) {
     mainspring_receiver *first = subscribe(LIST("pool=writers", "stage=true"));
     batch jobs = pass_batch(first);
@@ -329,7 +360,8 @@ static void a_stage_drains_when_it_has_declared_its_messages(void) {
         }
         OK(mainspring_receiver_free(stage));
         ASSERT(finish(pending) == (declares ? MAINSPRING_OK : MAINSPRING_LOST));
-        AWAIT(mainspring_topic_flush(out, &pending));
+        OK(mainspring_topic_flush(out, &pending));
+        ASSERT(finish(pending) == (declares ? MAINSPRING_OK : MAINSPRING_LOST));
     }
 }
 
@@ -395,6 +427,8 @@ int main(void) {
     with_topic("handled", NULL, a_message_is_handled_without_the_next_one);
     with_topic("jobs", LIST("redeliver=3", "require_pool=workers"), a_pool_repeats_the_jobs_that_are_not_finished);
     with_topic("batches", NULL, a_batch_is_handled_by_its_handler_without_a_stage);
+    with_topic("collected", NULL, a_pool_repeats_a_collected_batch_unless_its_worker_has_asked_again);
+    with_topic("forgotten", LIST("require_pool=printers"), a_flush_fails_once_for_the_jobs_of_a_pool_that_is_forgotten);
     with_topic("rows", NULL, a_pool_repeats_the_batch_that_a_stage_has_not_declared);
     with_topic("staged", LIST("slow=skip"), no_call_that_receives_finishes_the_messages_of_a_stage);
     with_topic("drained", LIST("redeliver=0"), a_stage_drains_when_it_has_declared_its_messages);
@@ -404,7 +438,7 @@ int main(void) {
     OK(mainspring_node_free(here));
     FAILS(CLOSED, LEFT, ask("late", LONG));
     OK(mainspring_service_free(asking));
-    OK(mainspring_node_free(there));
+    OK(mainspring_node_abort(there));
     OK(mainspring_waiter_free(waiter));
     OK(mainspring_engine_free(engine));
     return 0;

@@ -69,7 +69,7 @@ fn a_close_of_the_engine_reports_what_is_not_on_the_disk() {
 }
 
 #[test]
-fn a_receiver_behind_an_input_goes_on_after_a_close_and_not_after_a_failure() {
+fn a_receiver_behind_an_input_gets_nothing_unstored_after_a_close_or_a_failure() {
     for fails in [false, true] {
         let (disk, engine) = (Simulated::default(), Engine::new());
         let group = engine.group();
@@ -90,16 +90,10 @@ fn a_receiver_behind_an_input_goes_on_after_a_close_and_not_after_a_failure() {
         assert!(
             matches!(stored.wait_handled(second), Err(HandledError::Ended { handled }) if handled >= first)
         );
-        assert_eq!(stored.wait_handled(second).is_err(), fails);
         let mut events = std::iter::repeat_with(|| behind.recv_event_timeout(LONG).unwrap());
-        match events.find(|event| !matches!(event, Event::Clock(_))).unwrap() {
-            Event::Message(seq, _) => assert!(!fails && seq == second),
-            Event::Notice(_, notice) => {
-                assert!(fails && notice.get::<StageEnded>().is_some());
-                assert_eq!(behind.try_recv(), Err(TryRecvError::Closed));
-            }
-            other => panic!("{other:?}"),
-        }
+        let next = events.find(|event| !matches!(event, Event::Clock(_))).unwrap();
+        assert!(matches!(next, Event::Notice(_, notice) if notice.get::<StageEnded>().is_some()));
+        assert_eq!(behind.try_recv(), Err(TryRecvError::Closed));
     }
 }
 

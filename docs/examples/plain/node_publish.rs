@@ -7,7 +7,6 @@ use mainspring::{Engine, node::Node};
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node = Node::builder().start(&Engine::new())?;
     let prices = node.topic::<(String, f64)>("prices")?;
-    prices.wait_for_running_subscribers(Duration::from_secs(15)).wait()?;
     let mut feed = prices.publisher(); // waits while there is no subscriber
     for price in [1.25, 1.5, 1.75] {
         feed.send(("coffee".to_owned(), price))?;

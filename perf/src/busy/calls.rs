@@ -28,7 +28,7 @@ pub(super) const CALLS: &[Call] = &[
     Call { name: "full-lane", about: "`send` waits for a free slot", run: full_lane },
     Call { name: "reply", about: "`Answer::wait`", run: reply },
     Call { name: "slot", about: "`Latest::wait_changed`", run: slot },
-    Call { name: "progress", about: "`Progress::wait_for`", run: progress },
+    Call { name: "progress", about: "`Progress::wait_handled`", run: progress },
     Call { name: "events", about: "`recv_event`", run: events },
     Call { name: "dispatcher", about: "`recv` with `Drive::thread(Idle::Park)`", run: dispatcher },
 ];
@@ -123,8 +123,8 @@ fn progress(time: Duration) -> Result<Delays> {
         Sender::send(&mut sender, index)?;
         handle_one(&mut receiver)
     };
-    // Sequence numbers begin at 1. A receiver that was dropped is at `Seq::MAX`.
-    let wait = move |index: u64| match progress.wait_for(Seq::from(index + 1)) {
+    // Sequence numbers begin at 1. A receiver that has ended cleanly is at `Seq::MAX`.
+    let wait = move |index: u64| match progress.wait_handled(Seq::from(index + 1)) {
         Ok(reached) if reached != Seq::MAX => Ok(index),
         _ => Err(Closed),
     };

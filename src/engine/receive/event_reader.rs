@@ -35,11 +35,8 @@ pub(super) struct EventReader<T> {
 
 impl<T: Send + 'static> EventReader<T> {
     pub(super) fn new(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Self {
-        let timed = shard.time_origin().map(|_| Dependencies::with_timestamps(&endpoint));
-        let dependencies = timed.map(|(dependencies, cell)| {
-            endpoint.set_progress(&cell);
-            dependencies
-        });
+        let dependencies =
+            shard.time_origin().map(|_| Dependencies::with_timestamps(endpoint.begin_progress(0)));
         let runs = RunReader::new(shard.clone(), endpoint);
         Self {
             shard,
@@ -199,8 +196,8 @@ impl<T: Send + 'static> EventReader<T> {
         next
     }
 
-    /// Looks whether a receiver in front has ended early, and nothing is left that it allows. `next` was found by the last
-    /// look, and is updated.
+    /// Looks whether a receiver in front has ended early, and nothing is left that it allows. `next` was found by the
+    /// last look, and is updated.
     #[cold]
     fn check_stages(&mut self, next: &mut Option<u64>) {
         let Some(dependencies) = &mut self.dependencies else { return };

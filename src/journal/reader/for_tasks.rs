@@ -85,6 +85,8 @@ impl<T: Send + 'static> Reader<T> {
         spawn("mainspring-read", &self.cursor.folder().clone(), move || {
             let result =
                 catch_unwind(AssertUnwindSafe(|| self.forward_all(&mut forwarder, &progress)));
+            // Before the receiver closes, since one that has ended cleanly would count as having each number.
+            progress.add_lost(&(self.position().get() + 1..=u64::MAX));
             *end.lock() = result.unwrap_or_else(|panic| {
                 Err(Error::Panicked { message: panic_message(&*panic).into() })
             });
@@ -105,7 +107,7 @@ impl<T: Send + 'static> Reader<T> {
                 }
                 // The task cannot try again after an error, so the thread waits for a descriptor.
                 Err(error) if matches!(error, Error::Timeout) || error.lacks_descriptors() => {
-                    // A dropped receiver counts as infinitely far.
+                    // The drop of the receiver ends this wait.
                     self.rest(Duration::MAX, progress.reached(Seq::MAX));
                 }
                 end => return end.map(drop),

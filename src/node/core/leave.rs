@@ -10,13 +10,13 @@
 //! | 6 | the connections close, and then the socket | the same |
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::time::timeout;
 
 use super::{Core, GOODBYE, GRACE};
 use crate::node::registry::Stage;
-use crate::node::time::now;
+use crate::node::time::{now, real_now};
 use crate::sync::Waiting;
 use crate::{Progress, Seq};
 
@@ -88,14 +88,14 @@ pub(in crate::node) fn send_rest(core: &Core) {
 
     let count =
         || topics.iter().flat_map(|it| it.stats().subscribers).map(|it| it.handled).sum::<u64>();
-    let began = Instant::now();
+    let began = real_now();
     let (mut handled, mut moved_at) = (count(), began);
     while sent.wait_timeout(LOOK).is_none()
         && began.elapsed() < REST_MAX
         && moved_at.elapsed() < PATIENCE
     {
         if std::mem::replace(&mut handled, count()) < handled {
-            moved_at = Instant::now();
+            moved_at = real_now();
         }
     }
 }

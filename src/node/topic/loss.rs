@@ -92,8 +92,8 @@ pub enum Undeliverable {
     GivenBack,
     /// The job has exceeded its [time limit](super::TopicOptions::job_timeout) too often. It may still run.
     TimedOut,
-    /// The job has come after a pool had [lingered](super::TopicOptions::linger) in vain. The other subscribers have it,
-    /// so do not send it again: they would get it twice, and the pool would miss it again.
+    /// The job has come after a pool had [lingered](super::TopicOptions::linger) in vain. The other subscribers have
+    /// it, so do not send it again: they would get it twice, and the pool would miss it again.
     NoWorker {
         /// The pool's name.
         pool: String,

@@ -20,42 +20,48 @@ fn handled(progress: &Progress) -> usize {
     (1..=5).filter(|&it| progress.wait_handled_timeout(seq(it), Duration::ZERO).is_ok()).count()
 }
 
-/// Has a test for each kind of receiver, and each form of the call.
-macro_rules! each_form {
-    ($($name:ident: $wrap:expr;)*) => {$(
-        #[test]
-        #[allow(unused_mut, reason = "a shared receiver needs none")]
-        fn $name() {
-            for (form, ending) in (0..4).flat_map(|form| (0..4).map(move |ending| (form, ending))) {
-                let (receiver, progress) = five();
-                let (mut receiver, mut rows) = ($wrap(receiver), vec![(Seq::ZERO, 0)]);
-                let count = match form {
-                    0 => receiver.recv_batch(9, &mut rows).ok(),
-                    1 => receiver.try_recv_batch(9, &mut rows).ok(),
-                    2 => receiver.recv_batch_timeout(9, Duration::MAX, &mut rows).ok(),
-                    _ => block_on(receiver.recv_batch_async(9, &mut rows)).ok(),
-                };
-                assert_eq!((count, rows), (Some(5), (0..=5).map(|it| (seq(it), it)).collect()));
-                assert_eq!((progress.now(), handled(&progress)), (seq(0), 0));
+/// Tries each form of the call, and each end of the batch. The kinds of receivers have no trait for that.
+macro_rules! try_each_form {
+    ($wrap:expr) => {
+        for (form, ending) in (0..4).flat_map(|form| (0..4).map(move |ending| (form, ending))) {
+            let (receiver, progress) = five();
+            #[allow(unused_mut, reason = "a shared receiver needs none")]
+            let (mut receiver, mut rows) = ($wrap(receiver), vec![(Seq::ZERO, 0)]);
+            let count = match form {
+                0 => receiver.recv_batch(9, &mut rows).ok(),
+                1 => receiver.try_recv_batch(9, &mut rows).ok(),
+                2 => receiver.recv_batch_timeout(9, Duration::MAX, &mut rows).ok(),
+                _ => block_on(receiver.recv_batch_async(9, &mut rows)).ok(),
+            };
+            assert_eq!((count, rows), (Some(5), (0..=5).map(|it| (seq(it), it)).collect()));
+            assert_eq!((progress.now(), handled(&progress)), (seq(0), 0));
 
-                let expected = match ending {
-                    0 => 0,
-                    1 => receiver.try_recv().map_or(5, |_| 0),
-                    2 => (receiver.handled(Seq::MAX), 5).1,
-                    _ => (receiver.handled(seq(3)), 3).1,
-                };
-                assert_eq!(handled(&progress), expected, "form {form}, ending {ending}");
-                drop(receiver);
-                assert_eq!(handled(&progress), expected, "a drop finishes nothing");
-            }
+            let expected = match ending {
+                0 => 0,
+                1 => receiver.try_recv().map_or(5, |_| 0),
+                2 => (receiver.handled(Seq::MAX), 5).1,
+                _ => (receiver.handled(seq(3)), 3).1,
+            };
+            assert_eq!(handled(&progress), expected, "form {form}, ending {ending}");
+            drop(receiver);
+            assert_eq!(handled(&progress), expected, "a drop finishes nothing");
         }
-    )*};
+    };
 }
 
-each_form! {
-    a_receiver_finishes_its_batch_when_it_asks_again_or_says_so: std::convert::identity;
-    a_merge_finishes_its_batch_when_it_asks_again_or_says_so: Merge::from;
-    a_shared_receiver_finishes_its_batch_when_it_asks_again_or_says_so: SharedReceiver::from;
+#[test]
+fn a_receiver_finishes_its_batch_when_it_asks_again_or_says_so() {
+    try_each_form!(std::convert::identity);
+}
+
+#[test]
+fn a_merge_finishes_its_batch_when_it_asks_again_or_says_so() {
+    try_each_form!(Merge::from);
+}
+
+#[test]
+fn a_shared_receiver_finishes_its_batch_when_it_asks_again_or_says_so() {
+    try_each_form!(SharedReceiver::from);
 }
 
 #[test]

@@ -161,7 +161,7 @@ fn no_later_order_passes_a_check_that_was_removed_or_has_closed_itself() {
         assert_eq!(present(&mut desk), [1]);
         assert!(take_end(&mut desk) < missed);
         assert_eq!(check.into_iter().count(), 0);
-        assert_eq!([1, missed].map(|it| outcome(&checked, it)), [Some(true), Some(!is_removed)]);
+        assert_eq!([1, missed].map(|it| outcome(&checked, it)), [Some(true), Some(false)]);
     }
 }
 

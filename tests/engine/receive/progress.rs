@@ -187,7 +187,7 @@ fn a_set_is_as_far_as_the_last_of_it() {
     assert_eq!(all.wait_handled_timeout(seq(2), SOON), Err(HandledTimeoutError::Timeout));
     assert_eq!(rx2.into_iter().count(), 0);
     assert_eq!(all.now(), Seq::MAX);
-    assert_eq!(all.wait_handled(seq(1000)), Ok(seq(1000)));
+    assert_eq!(all.wait_handled(seq(1000)), Ok(Seq::MAX));
 }
 
 /// Goal: a wait for progress ends when the receiver asks for more, when the clock moves while the receiver is parked,

@@ -20,6 +20,9 @@ pub(crate) fn batches() -> f64 {
     let send = move |number| assert_eq!(sender.send_batch([number; BATCH]).ok(), Some(BATCH));
     let read = move || {
         let mut count = Count::default();
+        #[cfg(not(feature = "old-names"))]
+        while receiver.handle_batch(BATCH, |_, number| count.add(number)).is_ok() {}
+        #[cfg(feature = "old-names")]
         while receiver.recv_batch(BATCH, |_, number| count.add(number)).is_ok() {}
         count
     };

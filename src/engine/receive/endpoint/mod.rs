@@ -160,9 +160,10 @@ impl Endpoint {
         })
     }
 
-    /// From now on, the receiver publishes its progress in `cell`.
-    pub(super) fn set_progress(&self, cell: &Arc<ProgressCell>) {
-        self.table.lock().progress = Some(cell.clone());
+    /// From now on, the receiver publishes its progress, which begins at `handled`.
+    pub(super) fn begin_progress(&self, handled: u64) -> Arc<ProgressCell> {
+        let cell = ProgressCell::new(self.inbox.clone(), self.name.clone(), handled);
+        self.table.lock().progress.insert(cell).clone()
     }
 
     /// From now on, a close reports it if the receiver has not handled all that it has received.

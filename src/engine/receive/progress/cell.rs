@@ -14,7 +14,6 @@ use once_cell::race::OnceBox;
 
 use crate::engine::driver::reach_publishers;
 use crate::engine::lane::Inbox;
-use crate::engine::receive::Endpoint;
 use crate::engine::wait::{ALL_REACHED, Parker, SeqWaiters, WaiterId};
 use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use crate::sync::{Arc, Count, FENCED_PROGRESS, Ordering::Relaxed};
@@ -38,7 +37,7 @@ pub(crate) struct ProgressCell {
     pub(super) handled_at_drop: AtomicU64,
     /// The receiver had closed by then, and had handled each of its messages.
     has_ended_cleanly: AtomicBool,
-    /// The first number after a group has last removed the receiver; 0 if none has.
+    /// The first number after the receiver's last removal from a group, or its close as a member. Otherwise 0.
     missed_from: Count,
     /// How many results of `Receiver::progress` exist, each with its clones.
     pub(in crate::engine::receive) handles: Count,
@@ -68,10 +67,10 @@ struct OwnProgress {
 }
 
 impl ProgressCell {
-    pub(crate) fn new(endpoint: &Endpoint, handled: u64) -> Arc<Self> {
+    pub(crate) fn new(inbox: Arc<Inbox>, name: Option<Box<str>>, handled: u64) -> Arc<Self> {
         Arc::new(Self {
-            inbox: endpoint.inbox.clone(),
-            name: endpoint.name.clone(),
+            inbox,
+            name,
             own: CachePadded::new(OwnProgress {
                 handled: AtomicU64::new(handled),
                 fences: AtomicU8::new(UNWATCHED),
@@ -234,12 +233,12 @@ impl ProgressCell {
         Some(self.own.stops_at.load(Relaxed)).filter(|&clock| clock != u64::MAX)
     }
 
-    /// A pass has applied the receiver's removal from a group, at this clock.
+    /// A pass has applied the receiver's removal from a group, or its close as a member, at this clock.
     pub(crate) fn note_removal(&self, clock: u64) {
         self.missed_from.set(clock + 1);
     }
 
-    /// If `seq` may be a broadcast that the receiver has missed by its removal, returns the first such number. That
+    /// If `seq` may be a broadcast that the receiver has missed by that, returns the first such number. That
     /// ends with the next message for the receiver, from any source.
     pub(super) fn missed_from(&self, seq: u64) -> Option<u64> {
         let first = self.missed_from.get();

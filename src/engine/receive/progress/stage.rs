@@ -13,11 +13,10 @@
 //! A receiver behind takes what that allows, and looks for the failure only when it finds nothing more. So it may
 //! return nothing else afterwards, and ends.
 
-use super::{Dependencies, Progress};
+use super::Progress;
 use crate::engine::clock::Seq;
 use crate::engine::driver::AnyReceiver;
 use crate::engine::receive::Receiver;
-use crate::engine::receive::forms::Reader;
 
 impl<T: Send + 'static> Receiver<T> {
     /// Makes this receiver a stage, which says itself what it has handled. Returns its [progress](Progress).
@@ -106,7 +105,9 @@ impl<T: Send + 'static> Receiver<T> {
     /// ```
     pub fn retire(mut self) {
         self.events.publish_handled();
-        self.events.for_dependencies(Dependencies::retire);
+        if let Some(dependencies) = &mut self.events.dependencies {
+            dependencies.retire();
+        }
     }
 
     /// The receiver is dropped. If it has not handled everything, those behind it stay there.

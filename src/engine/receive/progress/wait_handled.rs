@@ -23,10 +23,12 @@ impl Progress {
     /// unless it has called [`handled`](crate::Receiver::handled).
     ///
     /// - A receiver that was dropped after it had closed, and had handled all its messages, has reached each number.
+    ///   Beyond its last one, the call returns [`Seq::MAX`].
     /// - The loss of one message fails only the wait for it. A message is lost if its worker ends, a `Kept` sets it
     ///   aside, a pool takes it back, its `clone` panics, or a group [removes](crate::Group::remove) the receiver. A
     ///   member finds that out when it reads on, or is dropped. A skipping member may lose any message.
-    /// - After a removal, the call also fails for each later number, until the receiver is sent another message.
+    /// - After a member is removed or has closed itself, the call also fails for each later number, which may be a
+    ///   broadcast. That ends when the receiver is sent another message.
     /// - At a [`SharedReceiver`](crate::SharedReceiver#progress), the call waits only for the job `seq`. Earlier jobs
     ///   can be unfinished.
     ///
@@ -204,7 +206,7 @@ impl ReceiverProgress {
             None if is_open => Standing::Behind,
             None if reached >= seq => Standing::Reached(handled.max(seq)),
             None if !has_ended => Standing::Behind,
-            None if self.cell.has_ended_cleanly() => Standing::Reached(seq),
+            None if self.cell.has_ended_cleanly() => Standing::Reached(u64::MAX),
             None => Standing::Failed(handled),
         }
     }

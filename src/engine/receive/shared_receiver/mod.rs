@@ -72,9 +72,9 @@ use work_queue::{WorkQueue, to_outcome};
 ///
 /// A job is unfinished until its worker asks for the next one or calls [`handled`](Self::handled), or until the closure
 /// of [`handle_batch`](Self::handle_batch) has returned. It is lost if the worker drops its handle before, or if the
-/// thread of a blocking call ends. The receiver's [progress](Receiver::progress) stays before the oldest unfinished job.
-/// [`wait_handled`](crate::Progress::wait_handled) waits only for its own job, and fails if that is lost. A topic's
-/// publisher gets a lost job back.
+/// thread of a blocking call ends. The receiver's [progress](Receiver::progress) stays before the oldest unfinished
+/// job. [`wait_handled`](crate::Progress::wait_handled) waits only for its own job, and fails if that is lost. A
+/// topic's publisher gets a lost job back.
 ///
 /// If the program holds that progress, or the receiver is a topic's, [`Engine::close`](crate::Engine::close) waits for
 /// the unfinished jobs. Give each worker a clone of its own. Only threads that use the blocking calls are told apart
