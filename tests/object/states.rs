@@ -7,6 +7,7 @@ use std::time::Duration;
 use mainspring::object::*;
 use mainspring::{Drive, Engine, Idle};
 
+use super::effort::repeats;
 use super::support::*;
 
 #[test]
@@ -114,6 +115,29 @@ fn a_closed_engine_ends_the_exchange_at_the_next_state() {
     let _closing = exchange.engine().close(Duration::ZERO);
     assert_eq!(sink.publish(state(1)).unwrap_err().reason, SinkReason::Closed);
     assert!(sink.has_ended() && has_ended(&mut stream) && has_ended(&mut observer));
+}
+
+#[test]
+fn a_state_that_races_the_close_is_written_or_comes_back() {
+    let states = [0, 1, 2].map(state);
+    for round in 0..repeats(2000) {
+        let engine = Engine::new();
+        let exchange = Exchange::on(&engine);
+        let (_observer, (_exposer, sink)) = (observe(&exchange), expose(&exchange));
+        let close = [Engine::close, Engine::close_when_quiet][round as usize % 2];
+        thread::scope(|scope| {
+            let closing = scope.spawn(|| close(&engine, Duration::from_secs(60)));
+            let results = states.iter().cycle().map(|state| sink.publish(state.clone()));
+            let (accepted, refused) = (0..).zip(results).find(|(_, it)| it.is_err()).unwrap();
+            let refused = refused.unwrap_err();
+            assert_eq!(
+                (refused.reason, number(&refused.state)),
+                (SinkReason::Closed, accepted % 3)
+            );
+            // Each state that was written has taken one sequence number.
+            assert_eq!(closing.join().unwrap().clock.get(), accepted);
+        });
+    }
 }
 
 #[test]
