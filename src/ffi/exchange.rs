@@ -77,14 +77,18 @@ extern "C" fn mainspring_exchange_new(
 /// the first call. The caller owns the handle. Never blocks. Any threads.
 ///
 /// The settings have the form "key=value". The keys are state_max, linger_ms, contracts_max, home (always, if_alone or
-/// never), voter (once for each name) and lease_ms (3000 by default).
+/// never), voter (once for each name) and lease_ms (3000 by default). In a later call, a setting that differs from the
+/// one in force is an invalid argument.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_exchange_of_node(
     node: Option<&mainspring_node>,
     settings: mainspring_texts,
     out: Option<&mut MaybeUninit<*mut mainspring_exchange>>,
 ) -> mainspring_status {
-    create(out, || Ok(mainspring_exchange(builder_for_node(settings)?.of(&required(node)?.0))))
+    create(out, || {
+        let exchange = builder_for_node(settings)?.of(&required(node)?.0);
+        Ok(mainspring_exchange(exchange.map_err(invalid)?))
+    })
 }
 
 /// Makes a contract that observes one object. The caller owns it. Never blocks. Any threads.

@@ -543,7 +543,8 @@ enum mainspring_status mainspring_exchange_new(const struct mainspring_engine *e
  * the first call. The caller owns the handle. Never blocks. Any threads.
  *
  * The settings have the form "key=value". The keys are state_max, linger_ms, contracts_max, home (always, if_alone or
- * never), voter (once for each name) and lease_ms (3000 by default).
+ * never), voter (once for each name) and lease_ms (3000 by default). In a later call, a setting that differs from the
+ * one in force is an invalid argument.
  */
 enum mainspring_status mainspring_exchange_of_node(const struct mainspring_node *node,
                                                    mainspring_texts settings,

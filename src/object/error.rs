@@ -1,4 +1,4 @@
-//! The errors of descriptors, contracts, reads and sinks, and the limits that they name.
+//! The errors of descriptors, settings, contracts, reads and sinks, and the limits that they name.
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -52,6 +52,29 @@ impl From<Infallible> for DescriptorError {
         match never {}
     }
 }
+
+/// The node has an exchange for which another value of a setting is in force.
+#[cfg(feature = "net")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SettingsError {
+    /// The name of the setting's method in [`ExchangeBuilder`](super::ExchangeBuilder).
+    pub setting: &'static str,
+}
+
+#[cfg(feature = "net")]
+impl fmt::Display for SettingsError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { setting } = self;
+        write!(
+            f,
+            "the node has an exchange with another `{setting}`; name that setting where it is first opened"
+        )
+    }
+}
+
+#[cfg(feature = "net")]
+impl Error for SettingsError {}
 
 /// Why an exchange further up in a tree does not take a contract. The contract has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -62,6 +62,8 @@ mod tree;
 #[doc(hidden)] // for tests
 pub use cluster::{Site, Transmit};
 pub use descriptor::{ObjectDescriptor, TagDescriptor};
+#[cfg(feature = "net")]
+pub use error::SettingsError;
 pub use error::{ContractError, Denial, DescriptorError, ReadError, SinkError, SinkReason};
 pub use exchange::{Exchange, ExchangeBuilder};
 pub use handle::contract::{

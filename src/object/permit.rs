@@ -15,7 +15,7 @@ use std::time::Duration;
 use crate::sync::Mutex;
 
 /// The settings of a quorum. All nodes of a cluster have the same ones.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Quorum {
     /// The names of nodes.
     pub(super) voters: BTreeSet<String>,

@@ -22,11 +22,52 @@ fn cluster() -> (TempDir, [(Node, Exchange); 3]) {
         [("home", HomeOffer::Always), ("from", HomeOffer::IfAlone), ("to", HomeOffer::Never)];
     let nodes = nodes.map(|(name, offer)| {
         let node = start(&folder, name);
-        let exchange = Exchange::builder().home(offer).of(&node);
+        let exchange = Exchange::builder().home(offer).of(&node).unwrap();
         while exchange.cluster_snapshot().wait().is_none_or(|it| it.node != "home") {}
         (node, exchange)
     });
     (folder, nodes)
+}
+
+#[test]
+fn a_second_opening_with_another_setting_names_it() {
+    let settings: [(&str, fn(ExchangeBuilder) -> ExchangeBuilder); 5] = [
+        ("quorum", |it| it.quorum(["a", "b", "c"], LONG)),
+        ("state_max", |it| it.state_max(7)),
+        ("linger", |it| it.linger(LONG)),
+        ("contracts_max", |it| it.contracts_max(7)),
+        ("home", |it| it.home(HomeOffer::Never)),
+    ];
+    let folder = TempDir::new().unwrap();
+    let node = start(&folder, "a");
+    let first = Exchange::of(&node);
+    for (name, set) in settings {
+        let error = set(Exchange::builder()).of(&node).unwrap_err();
+        assert_eq!(error.setting, name);
+        assert!(error.to_string().contains(name), "{error}");
+    }
+
+    // The refusals have changed nothing, and a default may be named.
+    let second = Exchange::builder().home(HomeOffer::Always).of(&node).unwrap();
+    let ((_observer, mut stream), (_exposer, sink)) = (observe(&first), expose(&second));
+    sink.publish(state(1)).unwrap();
+    assert_eq!(number(&wait(&mut stream).unwrap()), 1);
+}
+
+#[test]
+fn a_second_opening_with_equal_settings_or_none_returns_the_exchange() {
+    let folder = TempDir::new().unwrap();
+    let node = start(&folder, "a");
+    let with = |voters: [&str; 2], lease| Exchange::builder().quorum(voters, lease);
+    let _observer = observe(&with(["a", "b"], LONG).state_max(7).of(&node).unwrap());
+
+    let again = [with(["b", "a"], LONG), Exchange::builder().state_max(7), Exchange::builder()];
+    for exchange in again.map(|it| it.of(&node).unwrap()).into_iter().chain([Exchange::of(&node)]) {
+        assert_eq!(exchange.snapshot().objects.len(), 1);
+    }
+    for other in [with(["a", "c"], LONG), with(["a", "b"], LONG / 2)] {
+        assert_eq!(other.of(&node).unwrap_err().setting, "quorum");
+    }
 }
 
 #[test]
@@ -90,7 +131,7 @@ fn two_nodes_with_different_limits_name_the_cause_at_both_ends() {
     let folder = TempDir::new().unwrap();
     let nodes = [1, 2].map(|max| {
         let node = start(&folder, &max.to_string());
-        (Exchange::builder().contracts_max(max).of(&node), node)
+        (Exchange::builder().contracts_max(max).of(&node).unwrap(), node)
     });
     for (_, node) in &nodes {
         let mut events = node.events();

@@ -114,7 +114,7 @@ fn the_sink_of_a_real_node_ends_when_its_majority_has_gone() {
     let [(_node, exchange), voter] = ["a", "b"].map(|name| {
         let node =
             Node::builder().state_dir(folder.path()).name(name).start(&Engine::new()).unwrap();
-        let exchange = Exchange::builder().quorum(["a", "b", "c"], LEASE / 2).of(&node);
+        let exchange = Exchange::builder().quorum(["a", "b", "c"], LEASE / 2).of(&node).unwrap();
         (node, exchange)
     });
     let (_observer, (_exposer, mut sink)) = (observe(&exchange), expose(&exchange));

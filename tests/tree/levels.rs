@@ -166,7 +166,7 @@ fn nodes(builder: impl Fn() -> ExchangeBuilder) -> [(Node, Exchange); 2] {
     ["home", "member"].map(|name| {
         let node = node.clone().name(name).join(join.clone()).start(&Engine::new()).unwrap();
         join = Some(node.address().to_string());
-        let exchange = builder().of(&node);
+        let exchange = builder().of(&node).unwrap();
         settle(&exchange);
         (node, exchange)
     })

@@ -20,6 +20,7 @@ use super::site::{Site, Transmit};
 use crate::node::{
     Core, Event, LAYER, Layer, Node, NodeId, Peer, Reader, Refusal, UNKNOWN_STREAM, Waiting,
 };
+use crate::object::exchange::ExchangeBuilder;
 use crate::object::link::transfer::LARGE_MAX;
 use crate::object::link::wire::{HomeOffer, Violation};
 use crate::object::shared::Shared;
@@ -41,6 +42,8 @@ type Streams = (SendStream, Reader);
 
 pub(in crate::object) struct Network {
     pub(in crate::object) shared: Arc<Shared>,
+    /// The settings in force.
+    pub(in crate::object) settings: ExchangeBuilder,
     core: Arc<Core>,
     site: Mutex<Site>,
     neighbours: Mutex<Slab<Arc<Neighbour>>>,
@@ -83,6 +86,7 @@ impl Network {
     /// Returns the network of a node, and starts it if it is new.
     pub(in crate::object) fn of(
         node: &Node,
+        settings: &ExchangeBuilder,
         offer: HomeOffer,
         shared: impl FnOnce() -> Arc<Shared>,
     ) -> Arc<Self> {
@@ -91,6 +95,7 @@ impl Network {
             let site = Site::new(shared.clone(), site_id(node.id()), node.id().name(), offer);
             let network = Arc::new(Self {
                 shared,
+                settings: settings.clone(),
                 core: core.clone(),
                 deadline: watch::Sender::new(site.deadline()),
                 site: Mutex::new(site),

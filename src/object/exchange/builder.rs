@@ -1,5 +1,7 @@
 //! `ExchangeBuilder`: the settings of an exchange.
 
+#[cfg(feature = "net")]
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::Exchange;
@@ -8,6 +10,8 @@ use crate::Engine;
 use crate::node::Node;
 #[cfg(feature = "net")]
 use crate::object::cluster::{Network, Site};
+#[cfg(feature = "net")]
+use crate::object::error::SettingsError;
 #[cfg(feature = "net")]
 use crate::object::link::wire::HomeOffer;
 #[cfg(feature = "net")]
@@ -37,7 +41,12 @@ pub struct ExchangeBuilder {
     offer: HomeOffer,
     #[cfg(feature = "net")]
     quorum: Option<Quorum>,
+    /// The settings that the program has named.
+    named: Vec<(&'static str, IsInForce)>,
 }
+
+/// Compares one of the wanted settings with those in force.
+type IsInForce = fn(&ExchangeBuilder, &ExchangeBuilder) -> bool;
 
 impl ExchangeBuilder {
     pub(super) fn new() -> Self {
@@ -48,14 +57,20 @@ impl ExchangeBuilder {
             offer: HomeOffer::Always,
             #[cfg(feature = "net")]
             quorum: None,
+            named: Vec::new(),
         }
+    }
+
+    fn named(mut self, name: &'static str, is_in_force: IsInForce) -> Self {
+        self.named.push((name, is_in_force));
+        self
     }
 
     /// Sets the most bytes of a state: 16 MiB by default, and at most 1 GiB. All nodes of a cluster need the same
     /// limit. In a tree, the limit of the root counts.
     pub fn state_max(mut self, bytes: usize) -> Self {
         self.limits.state_max = bytes.min(STATE_MAX_MAX);
-        self
+        self.named("state_max", |a, b| a.limits.state_max == b.limits.state_max)
     }
 
     /// Sets how long an exposer goes on after the last observer has gone: 100 ms by default, and at most a year.
@@ -76,7 +91,7 @@ impl ExchangeBuilder {
     /// ```
     pub fn linger(mut self, time: Duration) -> Self {
         self.linger = time.min(Duration::from_secs(365 * 24 * 3600));
-        self
+        self.named("linger", |a, b| a.linger == b.linger)
     }
 
     /// Creates an exchange for this process. Its states are in one order with the messages of `engine`.
@@ -95,7 +110,7 @@ impl ExchangeBuilder {
     /// Sets the most contracts of one node: 250,000 by default. All nodes of a cluster need the same limit.
     pub fn contracts_max(mut self, contracts: usize) -> Self {
         self.limits.contracts_max = contracts.min(1 << 30);
-        self
+        self.named("contracts_max", |a, b| a.limits.contracts_max == b.limits.contracts_max)
     }
 
     /// Sets whether the node offers to be the home of the cluster: [`Always`](HomeOffer::Always) by default.
@@ -110,7 +125,7 @@ impl ExchangeBuilder {
     ///   the higher term.
     pub fn home(mut self, offer: HomeOffer) -> Self {
         self.offer = offer;
-        self
+        self.named("home", |a, b| a.offer == b.offer)
     }
 
     /// Lets exposers work only while a majority of the `voters`, which are names of nodes, supports their home.
@@ -129,7 +144,7 @@ impl ExchangeBuilder {
     /// # use {mainspring::{Engine, node::Node, object::*}, std::time::Duration};
     /// # let folder = tempfile::tempdir()?;
     /// let node = Node::builder().name("a").state_dir(folder.path()).start(&Engine::new())?;
-    /// let exchange = Exchange::builder().quorum(["a", "b", "c"], Duration::from_secs(3)).of(&node);
+    /// let exchange = Exchange::builder().quorum(["a", "b", "c"], Duration::from_secs(3)).of(&node)?;
     ///
     /// let _observe = exchange.object_observe_contract(("leader",)).build();
     /// let mut expose = exchange.object_expose_contract(("leader",)).build();
@@ -151,17 +166,30 @@ impl ExchangeBuilder {
         let quorum = Quorum { voters, lease };
         assert!(!quorum.voters.is_empty(), "a quorum needs a voter");
         self.quorum = Some(quorum);
-        self
+        self.named("quorum", |a, b| a.quorum == b.quorum)
     }
 
     /// Returns the exchange of a node, which spans the cluster. A node has one, with the settings of the first call.
     ///
     /// A peer that breaks the protocol or a limit loses its contracts until it starts again, and the node has an event
     /// `Refused`. No other peer is affected.
-    pub fn of(self, node: &Node) -> Exchange {
-        let shared = || Shared::new(node.engine(), self.limits, self.linger, self.quorum, None);
-        let network = Network::of(node, self.offer, shared);
-        Exchange { shared: network.shared.clone(), network: Some(network) }
+    ///
+    /// # Errors
+    ///
+    /// If the node has its exchange already, and a setting that is named here differs from the one in force.
+    pub fn of(self, node: &Node) -> Result<Exchange, SettingsError> {
+        let network = self.open(node);
+        match self.named.iter().find(|(_, is_in_force)| !is_in_force(&self, &network.settings)) {
+            Some(&(setting, _)) => Err(SettingsError { setting }),
+            None => Ok(Exchange::over(network)),
+        }
+    }
+
+    /// Returns the network of a node. A new one gets these settings.
+    pub(super) fn open(&self, node: &Node) -> Arc<Network> {
+        let quorum = self.quorum.clone();
+        let shared = || Shared::new(node.engine(), self.limits, self.linger, quorum, None);
+        Network::of(node, self, self.offer, shared)
     }
 
     /// Creates an exchange whose network and time are the caller's.

@@ -154,7 +154,12 @@ impl Exchange {
     /// ```
     #[cfg(feature = "net")]
     pub fn of(node: &Node) -> Self {
-        Self::builder().of(node)
+        Self::over(Self::builder().open(node))
+    }
+
+    #[cfg(feature = "net")]
+    fn over(network: Arc<Network>) -> Self {
+        Self { shared: network.shared.clone(), network: Some(network) }
     }
 
     /// Returns the settings of a new exchange.
@@ -444,7 +449,7 @@ impl Exchange {
     /// # use {mainspring::{Engine, node::Node, object::*}, std::time::Duration};
     /// # let folder = tempfile::tempdir()?;
     /// let node = Node::builder().state_dir(folder.path()).start(&Engine::new())?;
-    /// let exchange = Exchange::builder().of(&node);
+    /// let exchange = Exchange::of(&node);
     ///
     /// let state = ObjectState::new(b"done".to_vec().into());
     /// exchange.require_arrival(&state);

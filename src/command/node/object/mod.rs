@@ -146,8 +146,8 @@ impl ExchangeArgs {
             if self.has_quorum() {
                 builder = builder.quorum(&self.voters, self.lease);
             }
-            let exchange =
-                builder.contracts_max(self.contracts_max).home(offer).of(&connection.node);
+            let builder = builder.contracts_max(self.contracts_max).home(offer);
+            let exchange = builder.of(&connection.node).expect("a new node has no exchange");
             return Ok((exchange, Place::Node(connection)));
         }
 
