@@ -13,13 +13,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Deref;
+use std::sync::Weak;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{self, Poll, Waker, ready};
 
-use super::device::Line;
 use super::handler;
 use super::panic::catch;
 use super::rules::Change;
-use super::tree::Context;
+use super::tree::{Context, Mailbox, Messages};
 use super::wait::{Signal, until};
 use crate::engine::{Jobs, Outcome};
 use crate::sync::{Arc, Mutex, block_on};
@@ -37,6 +38,8 @@ use crate::{Event, Notice, Receiver, RecvError, Sender, Seq};
 ///
 /// One child gets its messages in order. An overdue life keeps its one message and gets no further one, and the next
 /// life goes on without that message.
+///
+/// An [orderly stop](super::Supervisor::stop) of the supervisor waits for the messages, and reports the rest.
 ///
 /// ```
 /// use mainspring::supervise::{Child, Kept, Supervisor};
@@ -100,7 +103,7 @@ pub struct KeptStats {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LendError {
-    /// The child [should return](super::Line::is_stopping), and has no message left to [drain](Kept::drain_at_stop).
+    /// The child [should return](super::Line::is_stopping).
     Stopping,
     /// The receiver has closed, and is empty.
     Closed,
@@ -114,6 +117,7 @@ struct Lender<T: Send + 'static> {
     readers: Arc<Signal>,
     /// Wakes all `readers`: the receiver has a place for one waker only.
     waker: Waker,
+    mailbox: Arc<Mailbox>,
 }
 
 struct Queue<T: Send + 'static> {
@@ -121,7 +125,6 @@ struct Queue<T: Send + 'static> {
     /// Messages with their repeats. There are never more than there were loans at one time.
     returned: BTreeMap<Seq, (u32, T)>,
     repeats_max: u32,
-    drains_at_stop: bool,
     stats: KeptStats,
     /// How many messages are lent or returned.
     unfinished: usize,
@@ -162,12 +165,14 @@ impl<T: Send + 'static> Kept<T> {
             receiver,
             returned: BTreeMap::new(),
             repeats_max: 1,
-            drains_at_stop: false,
             stats: KeptStats::default(),
         });
         let readers = Arc::<Signal>::default();
         let waker = readers.clone().into();
-        Self(Arc::new(Lender { queue, dead_letters: Mutex::new(None), readers, waker }))
+        Self(Arc::new_cyclic(|this: &Weak<Lender<T>>| {
+            let mailbox = Arc::new(Mailbox { messages: this.clone(), dropped: 0.into() });
+            Lender { queue, dead_letters: Mutex::new(None), readers, waker, mailbox }
+        }))
     }
 
     /// Sets how often a message is lent again before it is set aside. The default is once.
@@ -176,33 +181,6 @@ impl<T: Send + 'static> Kept<T> {
     #[must_use]
     pub fn redeliver(self, times: u32) -> Self {
         self.0.queue.lock().repeats_max = times;
-        self
-    }
-
-    /// Goes on lending to a child that is asked to stop, until no message is left. The default is to lend no more.
-    ///
-    /// The child still has only its [`stop_within`](super::Child::stop_within), so stop the senders first. If they are
-    /// dropped, make the child [transient](super::Restart::Transient): it returns when its receiver closes.
-    ///
-    /// A child that is killed, or whose supervisor is, gets no further message. A child that waits for a restart is not
-    /// started, and [`Report::failures`](super::Report::failures) names it.
-    ///
-    /// ```
-    /// # use mainspring::{Engine, supervise::*};
-    /// let (mut lines, inbox) = Engine::new().channel();
-    /// let inbox = Kept::new(inbox).drain_at_stop();
-    /// let lender = inbox.clone();
-    /// let writer = Child::thread("writer", move |cx| lender.serve(&cx, |_, _: &u32| Ok::<_, String>(())));
-    /// let app = Supervisor::builder("app").child(writer).start_blocking()?;
-    ///
-    /// lines.send_batch(0..100)?;
-    /// assert!(app.stop().wait().failures().is_empty());
-    /// assert_eq!(inbox.stats().handled, 100);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    #[must_use]
-    pub fn drain_at_stop(self) -> Self {
-        self.0.queue.lock().drains_at_stop = true;
         self
     }
 
@@ -359,11 +337,18 @@ impl<T: Send + 'static> Kept<T> {
     /// If the child should stop, the receiver has closed, or a notice comes next.
     pub async fn lend_async<'a>(&'a self, cx: &'a Context) -> Result<Loan<'a, T>, LendError> {
         cx.ready();
-        let next = || self.0.readers.wait(|| self.0.poll_loan(cx));
+        cx.begin_asking(&self.0.mailbox);
+        let poll = || {
+            let found = self.0.poll_loan(cx);
+            cx.note_idle();
+            found
+        };
+        let next = || self.0.readers.wait(poll);
         let mut found = cx.until_stopping(next()).await;
         if found.is_none() {
             // A message to drain may have to wait for a pass.
-            found = until(cx.wait_until(Line::is_interrupted), next()).await;
+            let life = cx.clone();
+            found = until(cx.wait_until(move |_| !life.drains()), next()).await;
         }
         // A receiver that has found something has no waker any more. Another reader has to register it again.
         self.0.readers.wake_all();
@@ -373,11 +358,14 @@ impl<T: Send + 'static> Kept<T> {
 
 impl<T: Send + 'static> Lender<T> {
     fn poll_loan<'a>(&'a self, cx: &'a Context) -> Poll<Result<Loan<'a, T>, LendError>> {
-        let loan = |seq, repeats, it| Loan { lender: self, cx, seq, repeats, message: Some(it) };
+        let loan = |seq, repeats, it| {
+            cx.begin_working();
+            Loan { lender: self, cx, seq, repeats, message: Some(it) }
+        };
         let mut queue = self.queue.lock();
         // Under the lock: an overdue life takes no message after its successor has taken one.
         let is_stopping = cx.is_stopping();
-        if is_stopping && (!queue.drains_at_stop || cx.is_interrupted()) {
+        if is_stopping && !cx.drains() {
             return Poll::Ready(Err(LendError::Stopping));
         }
         if let Some((seq, (repeats, message))) = queue.returned.pop_first() {
@@ -412,6 +400,33 @@ impl<T: Send + 'static> Lender<T> {
     }
 }
 
+impl<T: Send + 'static> Messages for Lender<T> {
+    fn finished_if_empty(&self) -> Option<u64> {
+        let queue = self.queue.lock();
+        let is_empty = queue.unfinished == 0 && queue.receiver.is_empty();
+        is_empty.then_some(queue.stats.handled + queue.stats.set_aside)
+    }
+
+    fn unhandled(&self) -> usize {
+        let Queue { receiver, returned, .. } = &*self.queue.lock();
+        let waiting = receiver.len();
+        if !receiver.reports_outcomes() {
+            return waiting + returned.len();
+        }
+        // A topic returns the jobs of a pool and the messages of other nodes, which come by lanes. It does not return
+        // the broadcasts of this node.
+        let lanes = receiver.address().endpoint.lanes();
+        let given_back: u64 = lanes.iter().map(|lane| lane.state().depth()).sum();
+        waiting.saturating_sub(given_back as usize)
+    }
+}
+
+impl<T: Send + 'static> Drop for Lender<T> {
+    fn drop(&mut self) {
+        self.mailbox.dropped.store(self.unhandled(), Relaxed);
+    }
+}
+
 impl<T: Send + 'static> Loan<'_, T> {
     /// Returns the sequence number of the message. A repeated message keeps its number.
     pub fn seq(&self) -> Seq {
@@ -426,6 +441,7 @@ impl<T: Send + 'static> Loan<'_, T> {
     /// Counts the message as handled, and returns it: for instance to answer a [`Reply`](crate::Reply) in it.
     pub fn done(mut self) -> T {
         self.lender.queue.lock().finish(self.seq, Outcome::Handled);
+        self.cx.note_idle();
         self.message.take().expect("a loan has its message")
     }
 }
@@ -452,6 +468,7 @@ impl<T: Send + 'static> Drop for Loan<'_, T> {
             drop(queue);
             self.lender.set_aside(DeadLetter { seq: self.seq, message });
             self.cx.emit(Change::SetAside(self.seq));
+            self.cx.note_idle();
         }
     }
 }

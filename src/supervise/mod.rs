@@ -10,11 +10,11 @@
 //!
 #![cfg_attr(doc, doc = links!(
     Backoff, Builder::intensity, Builder::start, Child::ready_within, Child::stop_within, Child::supervisor,
-    Child::task_once, Child::thread_once, Context::ready, Device, Kept, Kept::dead_letters, Kept::drain_at_stop,
+    Child::task_once, Child::thread_once, Context::ready, Device, Kept, Kept::dead_letters,
     Kept::lend, Kept::lend_async, Kept::redeliver, Kept::serve, Kept::serve_async, Line, Line::owns, Line::stopping,
     Line::until_stopping, Loan::done, Reason::Error, Reason::NodeLost, Reason::Overdue, Report, Report::failures,
     Report::first_cause, Report::seq, Restart, Spawner, Strategy, Supervisor, Supervisor::add, Supervisor::events,
-    Supervisor::pool, Supervisor::tree, chain_panic_hook, mainspring::Receiver::monitor,
+    Supervisor::pool, Supervisor::stop, Supervisor::tree, chain_panic_hook, mainspring::Receiver::monitor,
 ))]
 #![cfg_attr(all(doc, any(not(doctest), feature = "net")), doc = include_str!("../../docs/supervise.md"))]
 

@@ -58,7 +58,7 @@ pub(super) struct Summary {
     pub(super) failures: Vec<ChildFailure>,
 }
 
-/// A child whose last life has ended with a fault, as of its supervisor's end: see [`Report::failures`].
+/// A child whose last life has ended with a fault, or that has left messages unhandled: see [`Report::failures`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -130,6 +130,13 @@ pub enum Reason {
         /// The name of the device's node.
         node: Arc<str>,
     },
+    /// Messages still waited in the child's [`Kept`](super::Kept) after an [orderly stop](super::Supervisor::stop).
+    ///
+    /// Only [`Report::failures`] has this reason.
+    Unhandled {
+        /// How many messages waited.
+        messages: usize,
+    },
 }
 
 impl DeviceID {
@@ -152,7 +159,8 @@ impl Report {
 
     /// Returns the children, on all levels, that failed, were killed or were overdue while this supervisor was ending.
     ///
-    /// The list also has a failed child that still waited for its restart, and one that was overdue before.
+    /// The list also has a failed child that still waited for its restart, and one that was overdue before. After an
+    /// orderly stop, it ends with the children that have left messages [unhandled](Reason::Unhandled).
     ///
     /// These failures do not change the supervisor's own [`reason`](Self::reason). `==` and `serde` leave them out of a
     /// report; the list can be serialized by itself.
@@ -324,6 +332,8 @@ impl fmt::Display for Reason {
                 write!(f, "gave up restarting {child:?}, which {}", cause.reason)
             }
             Self::NodeLost { node } => write!(f, "was lost with the node {node:?}"),
+            Self::Unhandled { messages: 1 } => f.write_str("left 1 message unhandled"),
+            Self::Unhandled { messages } => write!(f, "left {messages} messages unhandled"),
         }
     }
 }

@@ -5,14 +5,16 @@ use std::thread;
 use std::time::Duration;
 
 use mainspring::supervise::Strategy::OneForOne;
-use mainspring::supervise::{Change, Child, Device, Kept, LendError, Spawner, Supervisor, Threads};
+use mainspring::supervise::{
+    Change, Child, Device, Kept, LendError, Reason, Spawner, Supervisor, Threads,
+};
 use mainspring::{Engine, Seq};
 
 use crate::stage::{Defer, Exit, Stage, crash, now, root, secs};
-use crate::support::{by_hand, repeats, to_the_end, until};
+use crate::support::{repeats, to_the_end, until};
 
 /// A task that passes each message to `handler`, after an `.await` at which it can be killed.
-fn reader<T: Send + Sync + 'static>(
+pub(crate) fn reader<T: Send + Sync + 'static>(
     kept: &Kept<T>,
     handler: impl Fn(Seq, &T) -> Exit + Clone + Send + Sync + 'static,
 ) -> Child {
@@ -118,34 +120,59 @@ fn an_async_handler_borrows_the_state_of_its_child() {
 }
 
 #[test]
-fn a_stop_drains_what_was_sent_if_it_is_asked_to() {
-    for (drains, handled) in [(true, 500), (false, 0)] {
-        let (stage, engine) = (Stage::new(), by_hand());
-        let (mut tx, rx) = engine.options().capacity(512).channel().unwrap();
-        let kept = if drains { Kept::new(rx).drain_at_stop() } else { Kept::new(rx) };
-        let tree = stage.start(root(OneForOne, [reader(&kept, |_, _| Ok(()))]));
-        (0..500).for_each(|number| tx.try_send(number).unwrap());
-        let stopped = tree.stop();
-        stage.run();
-        engine.run_until_idle();
-        assert_eq!(stage.finish(stopped).to_string(), r#""root" stopped"#);
-        assert_eq!(kept.stats().handled, handled);
-    }
+fn a_message_that_is_set_aside_fails_only_its_own_wait_and_is_skipped_behind() {
+    let (stage, engine) = (Stage::new(), Engine::new());
+    let group = engine.group();
+    let (mut check, mut desk, mut tx) = (group.subscribe(), group.subscribe(), group.broadcaster());
+    let progress = check.progress();
+    desk.behind(std::slice::from_ref(&progress)).unwrap();
+    let kept = Kept::new(check);
+    let orders = [Ok(()), Err("poison"), Ok(())];
+    let [first, poison, last] = orders.map(|order| tx.send_stamped(order).unwrap());
+    let _tree = stage.start(root(OneForOne, [reader(&kept, |_, &exit| exit)]));
+
+    let is_handled = |seq| now(progress.wait_handled_async(seq)).unwrap().is_ok();
+    assert_eq!([first, poison, last].map(is_handled), [true, false, true]);
+    let later = tx.send_stamped(Ok(())).unwrap();
+    stage.run();
+    assert!(is_handled(later));
+    to_the_end(move || assert_eq!([(); 3].map(|()| desk.recv().unwrap().0), [first, last, later]));
 }
 
 #[test]
-fn a_kill_ends_the_wait_for_a_message_to_drain() {
-    let (stage, engine) = (Stage::new(), by_hand());
-    let (mut tx, rx) = engine.channel();
-    let _tree = stage.start(root(OneForOne, [stage.deaf("a")]));
-    let (kept, cx) = (Kept::new(rx).drain_at_stop(), stage.life("a").unwrap());
-    tx.try_send(7).unwrap();
-    cx.stop();
-    let mut lending = Box::pin(kept.lend_async(&cx));
-    assert!(now(&mut lending).is_none());
-    cx.kill();
-    engine.run_until_idle();
-    assert_eq!(now(lending).unwrap().unwrap_err(), LendError::Stopping);
+fn after_a_supervisor_has_given_up_only_finished_messages_count_as_handled() {
+    let (stage, (mut tx, mut rx)) = (Stage::new(), Engine::new().channel());
+    let progress = rx.progress();
+    let child = reader(&Kept::new(rx), |_, &exit| exit);
+    let tree = stage.start(root(OneForOne, [child]).intensity(0, secs(1)));
+    let seqs = [Ok(()), Err("poison"), Ok(())].map(|it| tx.send_stamped(it).unwrap());
+    assert!(matches!(stage.finish(tree.ended()).reason, Reason::GaveUp { .. }));
+
+    let is_handled = |seq| now(progress.wait_handled_async(seq)).unwrap().is_ok();
+    assert_eq!(seqs.map(is_handled), [true, false, false]);
+}
+
+#[test]
+fn close_when_quiet_waits_for_a_lent_message_without_a_progress() {
+    let (stage, engine) = (Stage::new(), Engine::new());
+    let ((mut tx, rx), (mut results, mut desk)) = (engine.channel(), engine.channel());
+    let _tree = stage.start(root(OneForOne, [stage.child("a")]));
+    let (kept, cx) = (Kept::new(rx), stage.life("a").unwrap());
+    tx.send(7).unwrap();
+    let loan = kept.lend(&cx).unwrap();
+
+    // Both receivers wait for a message, so only the loan is left.
+    let mut next = Box::pin(kept.lend_async(&cx));
+    let mut result = Box::pin(desk.recv_async());
+    assert!(now(&mut next).is_none() && now(&mut result).is_none());
+    let mut closing = Box::pin(engine.close_when_quiet_async(secs(60)));
+    assert!((0..3).all(|_| now(&mut closing).is_none()));
+
+    results.send(*loan).expect("the engine is open");
+    loan.done();
+    assert_eq!(smol::block_on(result).unwrap().1, 7);
+    drop(desk);
+    assert!(smol::block_on(closing).is_clean());
 }
 
 #[test]

@@ -22,3 +22,4 @@ mod order;
 mod rules;
 mod seeing;
 mod stage;
+mod stops;

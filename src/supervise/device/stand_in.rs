@@ -86,7 +86,8 @@ fn abridge(report: &Report, causes_left: usize) -> Report {
         | Reason::Cancelled
         | Reason::Killed
         | Reason::Overdue
-        | Reason::NotReady) => plain.clone(),
+        | Reason::NotReady
+        | Reason::Unhandled { .. }) => plain.clone(),
     };
 
     let summary = report.name().map(|name| Summary { name: shorten(name), failures: Vec::new() });

@@ -1,7 +1,7 @@
 //! A supervisor as a state machine. It has no tasks, threads or clocks: the time is an argument.
 //!
 //! ```text
-//!   ready, ended, time, stop, commands ──▶ Machine ──▶ spawn, ask to stop, kill, answer, exit
+//!   ready, ended, idle, time, stop, commands ──▶ Machine ──▶ spawn, ask to stop, kill, answer, exit
 //!
 //!   a child:   Waiting ──▶ Starting ──▶ Running ──▶ Stopping ──▶ Ended
 //!                 ▲                                                │
@@ -13,15 +13,17 @@
 //! So an input that comes in the middle of a restart needs no rule of its own.
 //!
 //! In reading order: `policy` and `entry` (the data), the inputs here, `commands` (the inputs from users), `restart`
-//! (what an end adds to the plan), and `steps` (carrying out the plan).
+//! (what an end adds to the plan), `drain` (the wait before an orderly stop), and `steps` (carrying out the plan).
 
 mod commands;
+mod drain;
 mod entry;
 mod policy;
 mod restart;
 mod steps;
 
 pub(super) use commands::Refusal;
+pub(super) use drain::Drain;
 pub use entry::{Change, State};
 pub(super) use entry::{Entry, Then};
 pub use policy::{AutoShutdown, Backoff, Restart, Strategy};
@@ -41,7 +43,11 @@ pub(super) type Key = u64;
 /// What the shell has to do. It performs the outputs in order.
 pub(super) enum Output<C, W> {
     Spawn(Key),
-    AskToStop(Key),
+    /// With `drains`, a child that is a supervisor first waits for its readers.
+    AskToStop {
+        key: Key,
+        drains: bool,
+    },
     Kill(Key),
     /// End the child's device as overdue.
     Abandon(Key),
@@ -68,6 +74,7 @@ enum Phase {
 pub(super) struct Machine<C, W> {
     settings: Settings,
     phase: Phase,
+    drain: Drain,
     /// The time of the latest input, since any fixed moment.
     now: Duration,
     entries: BTreeMap<Key, Entry<C, W>>,
@@ -98,6 +105,7 @@ impl<C, W> Machine<C, W> {
         Self {
             settings,
             phase: Phase::Starting { ended: Vec::new() },
+            drain: Drain::NotBegun,
             now: Duration::ZERO,
             entries: BTreeMap::new(),
             keys: HashMap::new(),
@@ -200,6 +208,9 @@ impl<C, W> Machine<C, W> {
                 State::Running | State::Ended => unreachable!("these states have no timer"),
             }
         }
+        if self.drain.deadline().is_some_and(|until| until <= now) {
+            self.continue_stop(Drain::Over);
+        }
         self.advance();
     }
 
@@ -233,7 +244,11 @@ impl<C, W> Machine<C, W> {
 
     /// When `handle_time` has something to do.
     pub(super) fn deadline(&self) -> Option<Duration> {
-        self.timers.first()
+        self.timers.first().into_iter().chain(self.drain.deadline()).min()
+    }
+
+    pub(super) fn drain(&self) -> Drain {
+        self.drain
     }
 
     pub(super) fn state(&self) -> State {

@@ -82,6 +82,7 @@ impl<C, W> Machine<C, W> {
     pub(super) fn shut_down(&mut self, result: Result<(), Reason>) {
         if matches!(self.phase, Phase::Starting { .. } | Phase::Running) {
             if result.is_ok() {
+                self.begin_drain();
                 // A child in its backoff never gets its restart, and an overdue one may still run.
                 let is_open = |it: &&Entry<C, W>| {
                     let is_overdue =

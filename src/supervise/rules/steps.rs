@@ -10,6 +10,9 @@ use crate::supervise::report::Reason;
 impl<C, W> Machine<C, W> {
     /// Takes every step that need not wait for another input.
     pub(super) fn advance(&mut self) {
+        if self.drain.is_waiting() {
+            return;
+        }
         if let Some(&last) = self.to_stop.last() {
             if self.entry(last).state != State::Stopping {
                 self.ask_to_stop(last);
@@ -83,8 +86,9 @@ impl<C, W> Machine<C, W> {
         }
         entry.life.then = entry.life.then.max(Some(then));
         let is_asked = entry.state == State::Stopping;
-        // Otherwise the child waits for the ends of later siblings.
-        if !is_asked && (self.settings.is_pool || !self.to_stop.contains(&key)) {
+        // Otherwise the child waits for the readers, or for the ends of later siblings.
+        let is_due = self.settings.is_pool || !self.to_stop.contains(&key);
+        if !is_asked && is_due && !self.drain.is_waiting() {
             self.ask_to_stop(key);
         }
     }
@@ -93,10 +97,12 @@ impl<C, W> Machine<C, W> {
         let entry = self.entry(key);
         entry.life.is_cut_short = entry.state == State::Starting && entry.life.then.is_some();
         entry.state = State::Stopping;
-        let time = entry.policy.stop_within;
+        let (time, is_for_good) = (entry.policy.stop_within, entry.life.then > Some(Then::Start));
+        // A supervisor that is ending has waited for the readers on all levels, or has a fault.
+        let drains = is_for_good && self.state() == State::Running;
         self.set_timer(key, time);
         self.emit(key, Change::Stopping);
-        self.outputs.push_back(Output::AskToStop(key));
+        self.outputs.push_back(Output::AskToStop { key, drains });
     }
 
     /// Replaces the plan for a child that does not run.

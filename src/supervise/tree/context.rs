@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use super::events::Log;
+use super::readers::{Mailbox, Reader, Readers};
 use crate::supervise::device::{EndHook, Line};
 use crate::supervise::report::{Reason, Report};
 use crate::supervise::rules::{Change, Key};
@@ -28,6 +29,11 @@ pub(super) struct Facts {
     pub(super) parent: Arc<Parent>,
     /// Relaxed everywhere: the lock of the parent's news orders it before the supervisor's look.
     pub(super) is_ready: AtomicBool,
+    /// The life has got a loan, and has not asked again. Relaxed: a `Kept` sets it under its lock, and `note_idle`
+    /// takes the lock of the supervisor's readers after it was cleared.
+    pub(super) is_working: AtomicBool,
+    /// Each `Kept` that the life has asked for a message.
+    pub(super) mailboxes: Mutex<Vec<Arc<Mailbox>>>,
 }
 
 /// What one life of a supervisor shares with its children.
@@ -37,6 +43,9 @@ pub(super) struct Parent {
     pub(super) log: Arc<Log>,
     /// The children that may be ready or have ended since the supervisor's last poll: four entries a life at most.
     pub(super) news: Mutex<Vec<(Key, News)>>,
+    pub(super) readers: Readers,
+    /// None for the root.
+    pub(super) above: Option<Arc<Self>>,
 }
 
 pub(super) enum News {
@@ -58,6 +67,15 @@ impl Facts {
         self.thread.iter().for_each(|thread| thread.end(Reason::Overdue));
     }
 
+    /// The supervisors above the life, from its own up to the root.
+    fn ancestors(&self) -> impl Iterator<Item = &Parent> {
+        std::iter::successors(Some(&*self.parent), |it| it.above.as_deref())
+    }
+
+    fn wake_waiting_supervisors(&self) {
+        self.ancestors().filter(|it| it.readers.are_awaited()).for_each(|it| it.line.wake());
+    }
+
     fn tell_supervisor(&self, news: News) {
         self.parent.news.lock().push((self.key, news));
         self.parent.line.wake();
@@ -67,6 +85,9 @@ impl Facts {
 impl EndHook for Facts {
     fn handle_end(&self, has_report: bool) {
         self.tell_supervisor(if has_report { News::Ended } else { News::Ready });
+        if !self.mailboxes.lock().is_empty() {
+            self.wake_waiting_supervisors();
+        }
     }
 }
 
@@ -98,6 +119,39 @@ impl Context {
     /// Whether the supervisor has stopped waiting for this life, so that the next one may run.
     pub(crate) fn is_abandoned(&self) -> bool {
         self.0.thread.as_ref().unwrap_or(&self.0.line).is_over()
+    }
+
+    /// The life asks a `Kept` for a message. So it has finished its work on the previous one.
+    pub(in crate::supervise) fn begin_asking(&self, mailbox: &Arc<Mailbox>) {
+        self.0.is_working.store(false, Relaxed);
+        let mut known = self.0.mailboxes.lock();
+        if known.iter().any(|it| Arc::ptr_eq(it, mailbox)) {
+            return;
+        }
+        known.retain(|it| !it.is_dropped());
+        known.push(mailbox.clone());
+        drop(known);
+
+        let path = format!("{}/{}", self.0.parent.path, self.0.name).into();
+        let reader = Reader { path, life: Arc::downgrade(&self.0), mailbox: mailbox.clone() };
+        self.0.ancestors().for_each(|it| it.readers.add(reader.clone()));
+    }
+
+    /// The life gets a loan. The caller holds the lock of the `Kept`.
+    pub(crate) fn begin_working(&self) {
+        self.0.is_working.store(true, Relaxed);
+    }
+
+    /// The life may have become idle: it has found no message, or has ended a loan.
+    pub(crate) fn note_idle(&self) {
+        if !self.0.is_working.load(Relaxed) {
+            self.0.wake_waiting_supervisors();
+        }
+    }
+
+    /// Whether the life gets its waiting messages although it is asked to stop: see [`readers`](super::readers).
+    pub(crate) fn drains(&self) -> bool {
+        !self.is_interrupted() && self.0.ancestors().any(|it| it.readers.has_late_reader())
     }
 
     pub(crate) fn emit(&self, change: Change) {

@@ -88,7 +88,12 @@ impl Supervisor {
 
     /// Stops the children in reverse order, each within its deadline, and then the supervisor.
     ///
-    /// [`Report::failures`] names the children that failed or were killed on the way.
+    /// The supervisor first waits, for 5 seconds at most, until all children that read a
+    /// [`Kept`](crate::supervise::Kept) are idle at once, on all levels. A child is idle when it has asked for a
+    /// message, and none is waiting or unfinished. A restart, a kill and a fault of the supervisor do not wait.
+    ///
+    /// [`Report::failures`] names the children that failed or were killed on the way. It also names those that have
+    /// left messages [unhandled](Reason::Unhandled), unless a topic gives these back to their publishers.
     ///
     /// A parent restarts a permanent nested supervisor. The parent's [`terminate`](Self::terminate) keeps it stopped.
     ///

@@ -7,6 +7,7 @@
 //! In reading order:
 //!
 //! - `events`, `context`: the log of a tree, and what a child gets.
+//! - `readers`: the children that read a `Kept`, for which an orderly stop waits.
 //! - `child`, `error`: what a supervisor is to run, and what it refuses.
 //! - `shell`: the task of a supervisor.
 //! - `wind_down`: from the end of that task to the supervisor's report.
@@ -18,6 +19,7 @@ mod context;
 mod error;
 mod events;
 mod handle;
+mod readers;
 mod shell;
 mod view;
 mod wind_down;
@@ -28,4 +30,5 @@ pub use context::Context;
 pub use error::Error;
 pub use events::{Event, Events};
 pub use handle::Supervisor;
+pub(super) use readers::{Mailbox, Messages};
 pub use view::Tree;

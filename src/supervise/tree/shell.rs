@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use super::child::{Child, Plan, Work};
 use super::context::{Context, Facts, News, Parent};
+use super::readers::Readers;
 use crate::supervise::device::{Device, Line, Request};
 use crate::supervise::panic::catch;
 use crate::supervise::report::{Reason, Report};
@@ -141,7 +142,7 @@ impl Shell {
         line: Line,
         on_start: Box<dyn Fn() + Send>,
         spawner: Arc<dyn Spawner>,
-        parent: Option<&Parent>,
+        parent: Option<&Arc<Parent>>,
     ) -> Self {
         let Plan { name, settings, children, template } = plan;
         let template = Mutex::new(template.map(|child| (child, children.len())));
@@ -155,7 +156,14 @@ impl Shell {
         };
         let (machine, began) = (Mutex::new(machine), spawner.now());
         let is_root = parent.is_none();
-        let parent = Arc::new(Parent { line: line.clone(), path, log, news: Mutex::default() });
+        let parent = Arc::new(Parent {
+            line: line.clone(),
+            path,
+            log,
+            news: Mutex::default(),
+            readers: Readers::default(),
+            above: parent.cloned(),
+        });
         let shared =
             Shared { name, line, settings, machine, template, parent, is_root, spawner, began };
         let (changes, outputs) = (Vec::new(), VecDeque::new());
@@ -174,7 +182,7 @@ impl Shell {
         while let Some(output) = self.outputs.pop_front() {
             match output {
                 Output::Spawn(key) => self.start_life(key),
-                Output::AskToStop(key) => self.tell(key, |it| _ = it.line.request(Request::Finish)),
+                Output::AskToStop { key, drains } => self.ask_to_stop(key, drains),
                 Output::Kill(key) => self.tell(key, Facts::kill),
                 Output::Abandon(key) => self.tell(key, Facts::abandon),
                 Output::Release(place) => release(place),
@@ -184,6 +192,24 @@ impl Shell {
             }
         }
         None
+    }
+
+    fn ask_to_stop(&self, key: Key, drains: bool) {
+        let nested = self.shared.machine.lock().get(key).and_then(|it| it.child.nested.clone());
+        if let Some(nested) = nested.filter(|_| !drains) {
+            nested.get().machine.lock().handle_hurry();
+        }
+        self.tell(key, |it| _ = it.line.request(Request::Finish));
+    }
+
+    /// Adds the messages that still wait to the report.
+    fn note_unhandled(&self) {
+        let Shared { parent, machine, .. } = &*self.shared;
+        let mut failures = parent.readers.failures(&parent.path);
+        let mut machine = machine.lock();
+        // A nested supervisor that has stopped by itself has named its own.
+        failures.retain(|failure| !machine.failures.contains(failure));
+        machine.failures.append(&mut failures);
     }
 
     /// Acts on the life of a child, unless the child has ended since the machine's output.
@@ -212,6 +238,8 @@ impl Shell {
             last: entry.last.clone(),
             parent: self.shared.parent.clone(),
             is_ready: false.into(),
+            is_working: false.into(),
+            mailboxes: Mutex::default(),
         }));
         device.set_life(cx.0.clone());
         thread.iter().for_each(|thread| thread.set_life(cx.0.clone()));
@@ -299,12 +327,28 @@ impl Future for Shell {
         }
         parent.news.lock().drain(..).for_each(|(key, news)| machine.handle_news(now, key, news));
         machine.handle_time(now);
+        if machine.drain().is_waiting() {
+            parent.readers.set_drain(machine.drain());
+            // A look at a receiver can run a pass, and so user code.
+            drop(machine);
+            let are_idle = parent.readers.are_idle();
+            machine = shell.shared.machine.lock();
+            if are_idle {
+                machine.handle_idle(now);
+            }
+        }
         swap(&mut machine.changes, &mut shell.changes);
         swap(&mut machine.outputs, &mut shell.outputs);
-        let deadline = machine.deadline();
+        let (deadline, drain) = (machine.deadline(), machine.drain());
         drop(machine);
         parent.log.append(&parent.path, &mut shell.changes);
+        if drain.has_begun() {
+            parent.readers.set_drain(drain);
+        }
         if let Some(result) = shell.perform_outputs() {
+            if drain.has_begun() {
+                shell.note_unhandled();
+            }
             return Poll::Ready(result);
         }
         if let Some(due) = deadline {
@@ -329,6 +373,6 @@ impl Drop for Shell {
 }
 
 /// Drops a value with user code in it. Only the panic hook learns of a panic.
-fn release<T>(value: T) {
+pub(super) fn release<T>(value: T) {
     catch(|| drop(value)).ok();
 }
