@@ -31,7 +31,8 @@ fn cluster() -> (TempDir, [(Node, Exchange); 3]) {
 
 #[test]
 fn a_second_opening_with_another_setting_names_it() {
-    let settings: [(&str, fn(ExchangeBuilder) -> ExchangeBuilder); 5] = [
+    type Set = fn(ExchangeBuilder) -> ExchangeBuilder;
+    let settings: [(&str, Set); 5] = [
         ("quorum", |it| it.quorum(["a", "b", "c"], LONG)),
         ("state_max", |it| it.state_max(7)),
         ("linger", |it| it.linger(LONG)),

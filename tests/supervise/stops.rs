@@ -310,7 +310,7 @@ fn a_late_reader_gets_its_messages_until_the_deadline_or_a_kill() {
         stage.run();
         assert!(results.try_recv().is_err());
         match end {
-            "pass" => _ = engine.run_until_idle(),
+            "pass" => engine.run_until_idle(),
             "deadline" => _ = stage.pass(5),
             _ => cx.kill(),
         }
