@@ -20,7 +20,6 @@ use super::site::{Site, Transmit};
 use crate::node::{
     Core, Event, LAYER, Layer, Node, NodeId, Peer, Reader, Refusal, UNKNOWN_STREAM, Waiting,
 };
-use crate::object::exchange::ExchangeBuilder;
 use crate::object::link::transfer::LARGE_MAX;
 use crate::object::link::wire::{HomeOffer, Violation};
 use crate::object::shared::Shared;
@@ -42,8 +41,9 @@ type Streams = (SendStream, Reader);
 
 pub(in crate::object) struct Network {
     pub(in crate::object) shared: Arc<Shared>,
-    /// The settings in force.
-    pub(in crate::object) settings: ExchangeBuilder,
+    /// Two settings that a later opening compares. `shared` has the others.
+    pub(in crate::object) offer: HomeOffer,
+    pub(in crate::object) linger: Duration,
     core: Arc<Core>,
     site: Mutex<Site>,
     neighbours: Mutex<Slab<Arc<Neighbour>>>,
@@ -86,8 +86,8 @@ impl Network {
     /// Returns the network of a node, and starts it if it is new.
     pub(in crate::object) fn of(
         node: &Node,
-        settings: &ExchangeBuilder,
         offer: HomeOffer,
+        linger: Duration,
         shared: impl FnOnce() -> Arc<Shared>,
     ) -> Arc<Self> {
         node.layer(|core| {
@@ -95,7 +95,8 @@ impl Network {
             let site = Site::new(shared.clone(), site_id(node.id()), node.id().name(), offer);
             let network = Arc::new(Self {
                 shared,
-                settings: settings.clone(),
+                offer,
+                linger,
                 core: core.clone(),
                 deadline: watch::Sender::new(site.deadline()),
                 site: Mutex::new(site),

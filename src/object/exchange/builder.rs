@@ -179,7 +179,14 @@ impl ExchangeBuilder {
     /// If the node has its exchange already, and a setting that is named here differs from the one in force.
     pub fn of(self, node: &Node) -> Result<Exchange, SettingsError> {
         let network = self.open(node);
-        match self.named.iter().find(|(_, is_in_force)| !is_in_force(&self, &network.settings)) {
+        let in_force = Self {
+            limits: network.shared.limits,
+            linger: network.linger,
+            offer: network.offer,
+            quorum: network.shared.permit.as_ref().map(|permit| permit.quorum.clone()),
+            named: Vec::new(),
+        };
+        match self.named.iter().find(|(_, is_in_force)| !is_in_force(&self, &in_force)) {
             Some(&(setting, _)) => Err(SettingsError { setting }),
             None => Ok(Exchange::over(network)),
         }
@@ -189,7 +196,7 @@ impl ExchangeBuilder {
     pub(super) fn open(&self, node: &Node) -> Arc<Network> {
         let quorum = self.quorum.clone();
         let shared = || Shared::new(node.engine(), self.limits, self.linger, quorum, None);
-        Network::of(node, self, self.offer, shared)
+        Network::of(node, self.offer, self.linger, shared)
     }
 
     /// Creates an exchange whose network and time are the caller's.
