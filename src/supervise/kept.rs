@@ -423,6 +423,7 @@ impl<T: Send + 'static> Messages for Lender<T> {
 
 impl<T: Send + 'static> Drop for Lender<T> {
     fn drop(&mut self) {
+        // Relaxed: the supervisor reads it after the end of the child that has owned this.
         self.mailbox.dropped.store(self.unhandled(), Relaxed);
     }
 }

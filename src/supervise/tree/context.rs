@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use super::events::Log;
-use super::readers::{Mailbox, Reader, Readers};
+use super::readers::{Life, Mailbox, Reader, Readers};
 use crate::supervise::device::{EndHook, Line};
 use crate::supervise::report::{Reason, Report};
 use crate::supervise::rules::{Change, Key};
@@ -82,6 +82,17 @@ impl Facts {
     }
 }
 
+impl Life for Facts {
+    fn line(&self) -> &Line {
+        &self.line
+    }
+
+    fn is_working(&self) -> bool {
+        // Relaxed: see the field.
+        self.is_working.load(Relaxed)
+    }
+}
+
 impl EndHook for Facts {
     fn handle_end(&self, has_report: bool) {
         self.tell_supervisor(if has_report { News::Ended } else { News::Ready });
@@ -133,7 +144,8 @@ impl Context {
         drop(known);
 
         let path = format!("{}/{}", self.0.parent.path, self.0.name).into();
-        let reader = Reader { path, life: Arc::downgrade(&self.0), mailbox: mailbox.clone() };
+        let life = Arc::<Facts>::downgrade(&self.0);
+        let reader = Reader { path, life, mailbox: mailbox.clone() };
         self.0.ancestors().for_each(|it| it.readers.add(reader.clone()));
     }
 
@@ -144,7 +156,7 @@ impl Context {
 
     /// The life may have become idle: it has found no message, or has ended a loan.
     pub(crate) fn note_idle(&self) {
-        if !self.0.is_working.load(Relaxed) {
+        if !self.0.is_working() {
             self.0.wake_waiting_supervisors();
         }
     }

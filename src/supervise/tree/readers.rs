@@ -12,8 +12,8 @@ use std::collections::HashSet;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
-use super::context::Facts;
-use super::shell::release;
+use crate::supervise::device::Line;
+use crate::supervise::panic::catch;
 use crate::supervise::report::{ChildFailure, Reason};
 use crate::supervise::rules::Drain;
 use crate::sync::Mutex;
@@ -30,8 +30,16 @@ pub(crate) trait Messages: Send + Sync {
 /// A `Kept`, as supervisors know it. It does not keep the receiver open.
 pub(crate) struct Mailbox {
     pub(crate) messages: Weak<dyn Messages>,
-    /// The unhandled messages when the `Kept` was dropped. Relaxed: the end of its owner orders that before the report.
+    /// The unhandled messages when the `Kept` was dropped.
     pub(crate) dropped: AtomicUsize,
+}
+
+/// One life of a child.
+pub(super) trait Life: Send + Sync {
+    fn line(&self) -> &Line;
+
+    /// Whether the life has got a loan, and has not asked again.
+    fn is_working(&self) -> bool;
 }
 
 /// One life that reads one `Kept`.
@@ -39,7 +47,7 @@ pub(crate) struct Mailbox {
 pub(super) struct Reader {
     /// The names from the root down to the child.
     pub(super) path: Arc<str>,
-    pub(super) life: Weak<Facts>,
+    pub(super) life: Weak<dyn Life>,
     pub(super) mailbox: Arc<Mailbox>,
 }
 
@@ -76,7 +84,7 @@ impl Readers {
             // A late reader may wait for a message that it no longer gets.
             let readers = list.readers.clone();
             drop(list);
-            readers.iter().filter_map(|it| it.life.upgrade()).for_each(|life| life.line.wake());
+            readers.iter().filter_map(|it| it.life.upgrade()).for_each(|life| life.line().wake());
         }
     }
 
@@ -113,6 +121,7 @@ impl Readers {
 
         let failure = |Reader { path, mailbox, .. }: Reader| {
             let messages = mailbox.read(|it| it.unhandled());
+            // Relaxed: the end of the child that owned the `Kept` has ordered the store before this.
             let messages = messages.unwrap_or_else(|| mailbox.dropped.load(Relaxed));
             let child = path[supervisor.len() + 1..].into();
             (messages > 0).then_some(ChildFailure { child, reason: Reason::Unhandled { messages } })
@@ -139,12 +148,12 @@ impl List {
 impl Reader {
     /// Returns a count that rises with each message of the reader. None unless the reader is idle or has ended.
     fn finished_if_idle(&self) -> Option<u64> {
-        let Some(life) = self.life.upgrade().filter(|life| !life.line.is_over()) else {
+        let Some(life) = self.life.upgrade().filter(|life| !life.line().is_over()) else {
             return Some(0);
         };
         let finished = self.mailbox.read(|it| it.finished_if_empty()).unwrap_or(Some(0))?;
         // After the look at the messages: its lock shows the flag of each loan that was finished by then.
-        (!life.is_working.load(Relaxed)).then_some(finished)
+        (!life.is_working()).then_some(finished)
     }
 }
 
@@ -157,7 +166,8 @@ impl Mailbox {
     fn read<R>(&self, read: impl FnOnce(&dyn Messages) -> R) -> Option<R> {
         let messages = self.messages.upgrade()?;
         let result = read(&*messages);
-        release(messages);
+        // This may be the last owner, and the messages' destructors may panic.
+        catch(|| drop(messages)).ok();
         Some(result)
     }
 }

@@ -373,6 +373,6 @@ impl Drop for Shell {
 }
 
 /// Drops a value with user code in it. Only the panic hook learns of a panic.
-pub(super) fn release<T>(value: T) {
+fn release<T>(value: T) {
     catch(|| drop(value)).ok();
 }
