@@ -18,6 +18,8 @@ models! {
     a_wait_for_a_parked_receiver_ends_with_the_clock, 2, 190;
     a_dependent_receiver_wakes_for_progress, 3, 10_000;
     a_dependent_receiver_wakes_for_an_end, 2, 40;
+    a_dependent_receiver_wakes_for_an_early_end, 2, 10;
+    a_dependent_receiver_wakes_for_the_end_of_a_job, 2, 10;
     nothing_passes_a_dead_stage, 2, 100;
     a_dependent_receiver_wakes_when_a_floor_is_lifted, 3, 50;
     a_report_beside_a_drop_stays_at_the_clock, 1, 10;
@@ -137,7 +139,47 @@ fn a_dependent_receiver_wakes_for_progress() {
     drop((tx, tx2, first));
 }
 
-/// The same, where the other is dropped instead.
+/// The same, where the other dies instead. The receiver gets a notice in place of its message.
+fn a_dependent_receiver_wakes_for_an_early_end() {
+    let engine = engine(2, 2);
+    let (mut tx, mut first) = engine.channel::<u64>();
+    let (mut tx2, mut rx) = engine.channel::<u64>();
+    rx.behind(&[first.progress()]).unwrap();
+    stamp_by_pass(&mut tx, 1);
+    assert!(first.recv().is_ok());
+    stamp_by_pass(&mut tx2, 2);
+    let follower = thread::spawn(move || {
+        assert_eq!(rx.recv(), Err(RecvError::Notice));
+        rx
+    });
+    drop(first);
+    let _rx = follower.join().unwrap();
+    drop((tx, tx2));
+}
+
+/// The same, where the other is shared, and one of its workers finishes the job or dies.
+fn a_dependent_receiver_wakes_for_the_end_of_a_job() {
+    for is_lost in [false, true] {
+        let engine = engine(2, 2);
+        let group = engine.group::<u64>();
+        let (mut first, mut rx, mut tx) =
+            (group.subscribe(), group.subscribe(), group.broadcaster());
+        rx.behind(&[first.progress()]).unwrap();
+        tx.send_stamped(1).unwrap();
+        drop(tx);
+        let worker = first.into_shared();
+        let _spare = worker.clone();
+        let (job, _) = worker.recv().unwrap();
+        let follower = thread::spawn(move || (rx.recv().is_err(), rx));
+        if !is_lost {
+            worker.handled(job);
+        }
+        drop(worker);
+        assert_eq!(follower.join().unwrap().0, is_lost);
+    }
+}
+
+/// The same, where the other retires instead.
 fn a_dependent_receiver_wakes_for_an_end() {
     let engine = engine(2, 2);
     let (mut tx, mut first) = engine.channel::<u64>();
@@ -150,7 +192,7 @@ fn a_dependent_receiver_wakes_for_an_end() {
         assert_eq!(rx.recv().unwrap().0, 2.into());
         rx
     });
-    drop(first);
+    first.retire();
     let _rx = follower.join().unwrap();
     drop((tx, tx2));
 }

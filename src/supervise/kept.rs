@@ -413,9 +413,9 @@ impl<T: Send + 'static> Messages for Lender<T> {
         if !receiver.reports_outcomes() {
             return waiting + returned.len();
         }
-        // A topic returns the jobs of a pool and the messages of other nodes, which come by lanes. It does not return
-        // the broadcasts of this node.
-        let lanes = receiver.address().endpoint.lanes();
+        // A topic returns the jobs of a pool and the messages of other nodes, but not the other messages of this node.
+        let mut lanes = receiver.address().endpoint.lanes();
+        lanes.retain(|lane| lane.state().gives_back.get() > 0);
         let given_back: u64 = lanes.iter().map(|lane| lane.state().depth()).sum();
         waiting.saturating_sub(given_back as usize)
     }

@@ -345,14 +345,16 @@ fn a_message_that_its_publisher_gets_back_is_no_failure() {
 
     use crate::support::until;
 
-    for (is_worker, is_remote) in [(true, false), (true, true), (false, true), (false, false)] {
+    let kinds = ["worker", "member", "forwarded"].into_iter();
+    for (kind, is_remote) in kinds.flat_map(|kind| [(kind, false), (kind, true)]) {
         let (stage, folder) = (Stage::new(), tempfile::tempdir().unwrap());
         let start = || Node::builder().state_dir(folder.path()).start(&Engine::new()).unwrap();
         let (here, there) = (start(), is_remote.then(start));
         let topic = here.topic::<u32>("jobs").unwrap();
-        let receiver = match is_worker {
-            true => topic.subscribe_options().pool("workers").prefetch(8).open().unwrap(),
-            false => topic.subscribe().unwrap(),
+        let receiver = match kind {
+            "worker" => topic.subscribe_options().pool("workers").prefetch(8).open().unwrap(),
+            "member" => topic.subscribe().unwrap(),
+            _ => topic.subscribe_options().retained().open().unwrap(),
         };
         let source = there.as_ref().unwrap_or(&here).topic::<u32>("jobs").unwrap();
         let (mut undelivered, mut publisher) = (source.undelivered(), source.publisher());
@@ -364,7 +366,7 @@ fn a_message_that_its_publisher_gets_back_is_no_failure() {
         let tree = stage.start(root(OneForOne, [child.backoff(backoff)]));
         let report = stage.finish(tree.stop());
         let is_unhandled = |it: &&ChildFailure| matches!(it.reason, Reason::Unhandled { .. });
-        let is_given_back = is_worker || is_remote;
+        let is_given_back = kind == "worker" || is_remote;
         assert_eq!(
             report.failures().iter().filter(is_unhandled).count(),
             usize::from(!is_given_back)

@@ -26,6 +26,12 @@ impl Endpoint {
         in_lanes + if table.has_left { 0 } else { self.held(&table) }
     }
 
+    /// Whether a lane has an unread message. Reads the lanes outside the table's lock, so that no report waits for it.
+    pub(in crate::engine::receive) fn has_unread(&self) -> bool {
+        let lanes: Vec<_> = self.table.lock().lanes.values().cloned().collect();
+        lanes.iter().any(|lane| lane.counts(&|| true).depth() > 0)
+    }
+
     /// Whether it pays to count only the active lanes.
     pub(in crate::engine::receive) fn has_many_lanes(&self) -> bool {
         self.table.lock().has_many_lanes()

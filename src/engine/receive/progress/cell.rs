@@ -9,14 +9,16 @@
 //! In each state but the first, the receiver passes a fence and then looks for waiters. A waiter that finds FENCED
 //! needs no heavy barrier. The receiver that ends its fences looks for waiters once more, and wakes all of them.
 
+use std::sync::Weak;
+
 use crossbeam_utils::CachePadded;
 use once_cell::race::OnceBox;
 
-use crate::engine::driver::reach_publishers;
+use crate::engine::driver::{Shard, reach_publishers};
 use crate::engine::lane::Inbox;
 use crate::engine::wait::{ALL_REACHED, Parker, SeqWaiters, WaiterId};
 use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
-use crate::sync::{Arc, Count, FENCED_PROGRESS, Ordering::Relaxed};
+use crate::sync::{Arc, Count, FENCED_PROGRESS, Mutex, Ordering::Relaxed};
 
 /// In `fences`: there is no waiter.
 const UNWATCHED: u8 = 0;
@@ -39,6 +41,8 @@ pub(crate) struct ProgressCell {
     has_ended_cleanly: AtomicBool,
     /// The first number after the receiver's last removal from a group, or its close as a member. Otherwise 0.
     missed_from: Count,
+    /// Where the receivers behind this one park.
+    followers: Mutex<Vec<Weak<Parker>>>,
     /// How many results of `Receiver::progress` exist, each with its clones.
     pub(in crate::engine::receive) handles: Count,
     /// The highest progress that was returned to a reader.
@@ -84,6 +88,7 @@ impl ProgressCell {
             handled_at_drop: AtomicU64::new(0),
             has_ended_cleanly: AtomicBool::new(false),
             missed_from: Count::default(),
+            followers: Mutex::default(),
             handles: Count::default(),
             reported: CachePadded::new(AtomicU64::new(0)),
             next: AtomicU64::new(0),
@@ -180,6 +185,22 @@ impl ProgressCell {
         self.own.ended_early.set(Box::new(())).ok();
         // No barrier: a waiter adds itself under the list's lock before its last look.
         self.waiters.wake(u64::MAX);
+    }
+
+    /// A receiver that parks here is behind this one from now on.
+    pub(super) fn add_follower(&self, parker: &Arc<Parker>) {
+        let mut followers = self.followers.lock();
+        if followers.len() == followers.capacity() {
+            followers.retain(|follower| follower.strong_count() > 0);
+        }
+        followers.push(Arc::downgrade(parker));
+    }
+
+    /// The receiver has ended early, or will stop. Has the receivers behind it look for that.
+    pub(crate) fn announce_end(&self, shard: &Shard) {
+        shard.global.ended_stage.set();
+        let followers: Vec<_> = self.followers.lock().iter().filter_map(Weak::upgrade).collect();
+        followers.iter().for_each(|parker| parker.wake());
     }
 
     /// The receiver is dropped: from now on its progress is infinite, unless it has [ended early](Self::end_early). The

@@ -111,7 +111,8 @@ impl<T: Send + 'static> Receiver<T> {
     }
 
     /// The receiver is dropped. If it has not handled everything, those behind it stay there.
-    pub(crate) fn end_if_early(&mut self) {
+    /// One that `is_finished` has read its lanes to their ends, and waits for no lock.
+    pub(crate) fn end_if_early(&mut self, is_finished: bool) {
         let Some(front) = self.events.dependencies.as_ref().filter(|it| it.can_end_early()) else {
             return;
         };
@@ -119,9 +120,10 @@ impl<T: Send + 'static> Receiver<T> {
 
         // First the flag and the clock, then the look.
         let has_sources = !(self.endpoint.inbox.takes_no_source() || self.shard.is_poisoned());
-        let clock = self.shard.handed_out_to(|| self.endpoint.has_unassigned());
-        // The depth does not count what a removed member has yet to find lost.
-        let has_unread = self.events.runs.find_run() || self.endpoint.depth() > 0;
+        let clock = self.shard.handed_out_to(|| !is_finished && self.endpoint.has_unassigned());
+        // The lanes do not count what a removed member has yet to find lost.
+        let has_unread =
+            !is_finished && (self.events.runs.find_run() || self.endpoint.has_unread());
         if is_stage {
             self.events.publish_handled();
         }

@@ -75,6 +75,7 @@ pub(in crate::node::topic) trait Sink: Send + Sync {
 struct TypedSink<T, U: Wrap<T>>(Sender<U>, PhantomData<fn(T)>);
 
 pub(in crate::node::topic) fn sink<T: Message, U: Wrap<T>>(sender: Sender<U>) -> Box<dyn Sink> {
+    sender.set_gives_back();
     Box::new(TypedSink(sender, PhantomData))
 }
 
