@@ -34,8 +34,7 @@ pub(super) struct StartUp {
 #[derive(Default)]
 struct State {
     is_asking: bool,
-    /// All members have stated their subscriptions.
-    has_all: bool,
+    has_stopped_asking: bool,
     /// A publisher has sent a message.
     has_sent: bool,
     /// The subscriptions that have arrived, for each member and topic.
@@ -120,10 +119,10 @@ impl StartUp {
         !*self.is_released.borrow() && self.began.elapsed() < START_UP_TIME
     }
 
-    /// Publishers wait no longer: the time is up, or the node ends.
+    /// Publishers wait no longer.
     pub(super) fn release(&self) {
         let mut state = self.state.lock();
-        if !state.is_asking || state.has_all {
+        if !state.is_asking || state.has_stopped_asking {
             // Relaxed: see the reader.
             self.is_over.store(true, Relaxed);
             *state = State::default();
@@ -131,9 +130,9 @@ impl StartUp {
         self.is_released.send_replace(true);
     }
 
-    /// All members have stated their subscriptions.
+    /// All members have stated their subscriptions, or the node has given up on the rest.
     pub(super) fn end(&self) {
-        self.state.lock().has_all = true;
+        self.state.lock().has_stopped_asking = true;
         self.release();
     }
 }

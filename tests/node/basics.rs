@@ -116,6 +116,7 @@ fn a_second_opening_fails_if_it_names_a_setting_that_is_not_in_force() {
     }
 
     let _service = node.service::<u32, u32>("sums").unwrap();
+    options().capacity(1024).open_service::<u32, u32>("sums").unwrap();
     let service = options().capacity(8).open_service::<u32, u32>("sums");
     assert_eq!(service.unwrap_err(), TopicError::OtherSettings { setting: "capacity" });
 }

@@ -24,7 +24,7 @@ impl<T: Send + 'static> Receiver<T> {
     ///     for n in 1..=100 {
     ///         let t = tx.send_stamped(n).map_err(|_| RecvError::Closed)?;
     ///         rx.catch_up(t, |_, n| sum += n)?; // does not depend on the other thread
-    ///         other.wait_for(t).map_err(|_| RecvError::Closed)?;
+    ///         other.wait_handled(t).map_err(|_| RecvError::Closed)?;
     ///     }
     ///     drop(tx);
     ///     rx.messages().for_each(|(_, n)| sum += n);

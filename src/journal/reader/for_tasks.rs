@@ -186,7 +186,7 @@ impl<T: Send + 'static> AsyncReader<T> {
     ///
     /// A handler passes the number of its message to [`wait_handled_async`](Progress::wait_handled_async). That fails
     /// if the journal has refused the message, or if the journal or this reader has ended before it. After such an end,
-    /// **the next recovery may still apply the message**. Do not use [`reached`](Progress::reached): it succeeds then.
+    /// **the next recovery may still apply the message**.
     pub fn progress(&self) -> Progress {
         self.progress.clone()
     }

@@ -20,6 +20,8 @@ use crate::sync::Waiting;
 /// The pauses between two rounds.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
+/// How long a new node asks for subscriptions. By default, a member that was killed is declared dead before that.
+const ASKING_MAX: Duration = Duration::from_secs(30);
 
 /// Why a wait for all nodes has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,19 +89,25 @@ pub(in crate::node) fn wait_for_all(
 /// Ends the [start-up](crate::node::start_up) when the subscriptions of all members have arrived.
 pub(in crate::node) async fn ask_for_subscriptions(core: Arc<Core>) {
     let has_arrived = |peer: &Arc<Peer>, stats: &NodeStats| core.start_up.check(&peer.id, stats);
-    let mut pauses = RetryPauses::new(PAUSE_MIN, PAUSE_MAX);
-    loop {
-        // The members that answer are asked while a silent address is still dialled.
-        let is_joining = core.transport.has_first_dials();
-        if ask_all(&core, &has_arrived, &mut BTreeSet::new()).await && !is_joining {
-            return core.start_up.end();
+    let asking = async {
+        let mut pauses = RetryPauses::new(PAUSE_MIN, PAUSE_MAX);
+        loop {
+            // The members that answer are asked while a silent address is still dialled.
+            let is_joining = core.transport.has_first_dials();
+            if ask_all(&core, &has_arrived, &mut BTreeSet::new()).await && !is_joining {
+                return;
+            }
+            tokio::select! {
+                biased;
+                () = core.transport.first_dials_ended(), if is_joining => pauses.reset(),
+                () = sleep(pauses.take()) => {}
+            }
         }
-        tokio::select! {
-            biased;
-            () = core.transport.first_dials_ended(), if is_joining => pauses.reset(),
-            () = sleep(pauses.take()) => {}
-        }
+    };
+    if timeout(ASKING_MAX, asking).await.is_err() && core.may_have_missed_member() {
+        core.topics.note_loss();
     }
+    core.start_up.end();
 }
 
 /// Ends the wait of the publishers when its time is up.

@@ -52,7 +52,10 @@ pub(in crate::node) fn leave(core: Arc<Core>, within: Duration) -> impl Future<O
             timeout(rest(), finish_local_work(&core)).await.ok();
         }
 
-        let mut is_whole = has_reached_all(&core, rest()).await;
+        if core.start_up.has_sent_early() {
+            timeout(rest().max(LAST_DELIVERY), core.start_up.released()).await.ok();
+        }
+        let mut is_whole = !core.may_have_missed_member();
         is_whole &= deliver(&core, rest().max(LAST_DELIVERY)).await;
         is_whole &= core.monitors.report_within(rest().max(LAST_DELIVERY)).await;
         end_links(&core).await;
@@ -119,16 +122,6 @@ pub(in crate::node) fn cut_off(core: &Core) {
     core.monitors.end();
     core.port.flush();
     core.port.close();
-}
-
-/// Whether no member is left whose subscribers a publisher may have missed at the node's start.
-async fn has_reached_all(core: &Core, within: Duration) -> bool {
-    let Core { start_up, id, .. } = core;
-    if start_up.has_sent_early() {
-        timeout(within.max(LAST_DELIVERY), start_up.released()).await.ok();
-    }
-    let peers = core.peers.all().into_iter().map(|peer| peer.id.clone());
-    !peers.chain(core.gossip.members()).any(|node| start_up.may_have_missed(&node, id))
 }
 
 /// Waits while subscribers work on messages of this node: that work may send to other nodes.

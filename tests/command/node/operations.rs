@@ -191,7 +191,7 @@ fn a_value_that_can_never_match_is_refused_at_the_start() {
 }
 
 #[test]
-fn a_publisher_warns_when_its_lines_no_longer_reach_a_pool() {
+fn a_publisher_fails_when_its_lines_no_longer_reach_a_pool() {
     let user = User::new();
     let auditor = Watched::start(&user, "subscribe t");
     let mut worker = Watched::start(&user, "subscribe t --pool workers --count 1");
@@ -200,11 +200,13 @@ fn a_publisher_warns_when_its_lines_no_longer_reach_a_pool() {
     assert_eq!(worker.finish(), Some(0));
 
     let began = Instant::now();
-    while !publisher.lines.try_iter().any(|line| line.starts_with("warning: the pool \"workers\""))
-    {
+    let warning = "warning: undelivered lines: the pool \"workers\" has no worker";
+    while !publisher.lines.try_iter().any(|line| line == warning) {
         assert!(began.elapsed().as_secs() < 60);
         publisher.pass("next", &auditor);
     }
+    drop(publisher.process.0.stdin.take());
+    assert_eq!(publisher.finish(), Some(1));
 }
 
 #[test]

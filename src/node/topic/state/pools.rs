@@ -26,7 +26,7 @@ use crate::node::topic::pool::{AskError, Job, Limits, Orphans, Period, Pool};
 use crate::node::topic::reports::Reporter;
 
 /// The default of how many jobs may wait for a worker.
-const POOL_CAPACITY: usize = 1024;
+pub(super) const POOL_CAPACITY: usize = 1024;
 /// For how long a topic reports the jobs that an absent pool misses.
 const ABSENCE_MAX: Duration = Duration::from_secs(3600);
 
