@@ -23,8 +23,9 @@ pub struct Closing {
     /// How many messages were dropped with their receivers before the close began.
     ///
     /// A receiver that was dropped while it had unread messages is the cause, also if its thread has panicked. So is a
-    /// journal that has failed before it had stored them. What a removed member of a group has missed is not counted:
-    /// see [`ReceiverStats::missed`](crate::ReceiverStats::missed).
+    /// journal that has failed before it had stored them, and a worker with a `Progress` that has panicked at a
+    /// message. What a removed member of a group has missed is not counted: see
+    /// [`ReceiverStats::missed`](crate::ReceiverStats::missed).
     pub discarded_before: u64,
 }
 

@@ -86,14 +86,16 @@ impl Jobs {
 
     /// Ends one job. A worker of a shared receiver keeps it until it asks again.
     pub(crate) fn end(&self, seq: Seq, outcome: Outcome) {
-        self.end_each(outcome, |_, end| end(seq.get()));
+        self.end_each(outcome, |_, end| _ = end(seq.get()));
     }
 
     /// A worker asks for its next job, on this thread.
     #[inline]
     pub(crate) fn finish_last(&self, asker: Worker) {
         let thread = THREAD.try_with(|it| it.id).ok();
-        self.end_each(Outcome::Handled, |workers, end| workers.finish(asker, thread, end));
+        self.end_each(Outcome::Handled, |workers, end| {
+            workers.finish(asker, thread, |seq| _ = end(seq))
+        });
     }
 
     /// A worker has handled its jobs up to this number.
@@ -101,25 +103,42 @@ impl Jobs {
         let (last, thread) = (last.get(), THREAD.try_with(|it| it.id).ok());
         self.end_each(Outcome::Handled, |workers, end| {
             let batch = workers.batch_of(last, worker.handle, thread);
-            batch.iter().copied().filter(|&seq| seq <= last).for_each(end);
+            batch.iter().copied().filter(|&seq| seq <= last).for_each(|seq| _ = end(seq));
         });
     }
 
     /// A handle is dropped, so its unfinished jobs are lost.
     pub(crate) fn remove_handle(&self, handle: usize) {
-        self.end_each(Outcome::Abandoned, |workers, end| workers.remove_handle(handle, end));
+        // The report of a close counts a panic's jobs, unless their publishers get them back.
+        let shard =
+            self.shard.upgrade().filter(|_| std::thread::panicking() && self.observer.is_none());
+        self.end_each(Outcome::Abandoned, |workers, end| {
+            workers.remove_handle(handle, |seq| {
+                if end(seq)
+                    && let Some(shard) = &shard
+                {
+                    shard.add_discarded(1);
+                }
+            });
+        });
     }
 
-    /// Ends the jobs that `find` names, unless they have ended before.
+    /// Ends the jobs that `find` names, unless they have ended before. It is told which.
     #[inline(always)]
-    fn end_each(&self, outcome: Outcome, find: impl FnOnce(&mut Workers, &mut dyn FnMut(u64))) {
+    fn end_each(
+        &self,
+        outcome: Outcome,
+        find: impl FnOnce(&mut Workers, &mut dyn FnMut(u64) -> bool),
+    ) {
         let is_lost = outcome != Outcome::Handled;
         let has_ended = self.list().change(|jobs, workers| {
             // Under the lock, so that the observer knows of a loss before the progress passes it.
             find(workers, &mut |seq| {
-                if jobs.end(seq, is_lost).is_some_and(|is_ahead| is_ahead || is_lost) {
+                let ended = jobs.end(seq, is_lost);
+                if ended.is_some_and(|is_ahead| is_ahead || is_lost) {
                     self.tell(seq, outcome);
                 }
+                ended.is_some()
             });
         });
         if has_ended {
@@ -156,7 +175,9 @@ impl WorkingThread {
 impl Drop for WorkingThread {
     fn drop(&mut self) {
         for jobs in self.queues.get_mut().iter().filter_map(Weak::upgrade) {
-            jobs.end_each(Outcome::Abandoned, |workers, end| workers.remove_thread(self.id, end));
+            jobs.end_each(Outcome::Abandoned, |workers, end| {
+                workers.remove_thread(self.id, |seq| _ = end(seq))
+            });
         }
     }
 }

@@ -127,9 +127,12 @@ impl<T: Send + 'static> Receiver<T> {
         if is_stage {
             self.events.publish_handled();
         }
-        if let Some(front) = &self.events.dependencies
-            && (has_sources || has_unread || front.is_unfinished())
-        {
+        let Some(front) = &self.events.dependencies else { return };
+        if std::thread::panicking() && front.has_unhandled_up_to(self.events.last_seq()) {
+            // The report of a close counts the unread messages. This one was read.
+            self.shard.add_discarded(1);
+        }
+        if has_sources || has_unread || front.is_unfinished() {
             front.end_early(clock);
         }
     }

@@ -203,8 +203,7 @@ impl ReceiverProgress {
         let reached = if has_ended || self.is_shared() { passed } else { handled };
         match lost {
             Some(first) => Standing::Failed(handled.min(first - 1)),
-            None if is_open => Standing::Behind,
-            None if reached >= seq => Standing::Reached(handled.max(seq)),
+            None if reached >= seq && !is_open => Standing::Reached(handled.max(seq)),
             None if !has_ended => Standing::Behind,
             None if self.cell.has_ended_cleanly() => Standing::Reached(u64::MAX),
             None => Standing::Failed(handled),

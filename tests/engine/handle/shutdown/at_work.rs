@@ -79,3 +79,24 @@ fn a_receiver_that_has_had_no_message_or_waits_for_one_costs_no_wait() {
     let closed = poll_once(&mut Box::pin(engine.close_when_quiet_async(LONG)), &waker);
     assert!(matches!(closed, Poll::Ready(report) if report.is_clean()));
 }
+
+#[test]
+fn the_report_counts_the_last_message_if_its_worker_has_panicked_at_it() {
+    for (is_shared, panics_at) in [(false, 2), (false, 3), (true, 2), (true, 3)] {
+        let engine = Engine::new();
+        let (mut sender, mut receiver) = engine.channel();
+        let _progress = receiver.progress();
+        sender.send_batch(1..=2).unwrap();
+        drop(sender);
+        let worker = thread::spawn(move || {
+            let mut jobs: Box<dyn Iterator<Item = _>> = match is_shared {
+                true => Box::new(receiver.into_shared().into_iter()),
+                false => Box::new(receiver.into_iter()),
+            };
+            jobs.find(|&(_, job)| job == panics_at);
+            panic!("on purpose");
+        });
+        assert!(worker.join().is_err());
+        assert_eq!(engine.close(LONG).discarded_before, u64::from(panics_at == 2));
+    }
+}
