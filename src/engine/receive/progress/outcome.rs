@@ -4,7 +4,6 @@
 //! goes to the receiver's observer: a message that was finished ahead of it, lost, or recalled.
 
 use super::activity::Activity;
-use super::dependencies::Dependencies;
 use crate::engine::clock::Seq;
 use crate::engine::receive::Receiver;
 use crate::sync::Arc;
@@ -51,11 +50,5 @@ impl<T: Send + 'static> Receiver<T> {
     /// Has the receiver report its empty looks. If it allows recalls, it also reports each message that it begins.
     pub(crate) fn report_to(&mut self, activity: Arc<Activity>) {
         self.events.dependencies.get_or_insert_default().activity = Some(activity);
-    }
-}
-
-impl Dependencies {
-    pub(crate) fn tell_observer(&self, seq: Seq, outcome: Outcome) {
-        self.observer.as_ref().inspect(|observer| observer(seq, outcome));
     }
 }
