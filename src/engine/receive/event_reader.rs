@@ -272,6 +272,7 @@ impl<T: Send + 'static> EventReader<T> {
         let Some((seq, value)) = self.runs.take_from_run() else { return };
         self.runs.inbox().unhandled_or_new().add_lost(seq.get()..=seq.get());
         self.runs.endpoint.add_missed(1);
+        self.runs.endpoint.pass_over();
         self.begin_quiet(seq);
         // The caller has not asked for this value, so a panic of its destructor is not the caller's.
         drop_catching(value, &mut None);
@@ -285,6 +286,7 @@ impl<T: Send + 'static> EventReader<T> {
             activity.zip(self.runs.next_seq()).inspect(|(activity, seq)| activity.note_begun(*seq));
             return false;
         };
+        self.runs.endpoint.pass_over();
         // The caller has not asked for this value, so a panic of its destructor is not the caller's.
         drop_catching(value, &mut None);
         if self.dependencies.as_ref().is_some_and(|it| it.can_end_early()) {

@@ -106,3 +106,14 @@ fn an_unread_message_goes_to_one_side() {
     drop(rx);
     assert_eq!(recall(&tx), 0..1);
 }
+
+#[test]
+fn a_shared_receiver_does_not_count_recalled_messages_as_unread() {
+    let (mut tx, rx) = channel();
+    let rx = rx.into_shared();
+    tx.send_batch(0..5).unwrap();
+    assert_eq!(rx.recv().unwrap().1, 0);
+    assert_eq!(recall(&tx), 1..5);
+    assert!(rx.try_recv().is_err());
+    assert_eq!(rx.len(), 0);
+}

@@ -236,3 +236,16 @@ fn the_end_of_a_job_wakes_the_desk() {
         }
     });
 }
+
+#[test]
+fn a_shared_desk_does_not_count_a_lost_job_as_unread() {
+    let Pipeline { orders, check, desk, .. } = pipeline(&Engine::new());
+    let (check, desk, mut gateway) =
+        (check.into_shared(), desk.into_shared(), orders.broadcaster());
+    (1..=2).for_each(|order| _ = gateway.send_stamped(order).unwrap());
+    assert_eq!(check.clone().try_recv().unwrap().1, 1);
+    check.handled(check.try_recv().unwrap().0);
+
+    assert_eq!(desk.try_recv().unwrap().1, 2);
+    assert_eq!((desk.len(), desk.missed()), (0, 1));
+}

@@ -99,6 +99,8 @@ pub(crate) struct Endpoint {
     missed: AtomicU64,
     /// For a shared receiver: how many of the received messages have reached a caller. [`NOT_SHARED`] otherwise.
     passed_on: AtomicU64,
+    /// For a shared receiver: how many of the received messages it has dropped itself. Only the receiver writes it.
+    passed_over: Count,
     /// Not 0 if a worker may have a message although the receiver waits for the next one.
     is_lent: Count,
     /// For a shared receiver whose jobs are followed.
@@ -155,6 +157,7 @@ impl Endpoint {
             had_without_bell: Count::default(),
             missed,
             passed_on,
+            passed_over: Count::default(),
             is_lent: Count::default(),
             jobs: OnceLock::new(),
         })
@@ -325,12 +328,26 @@ impl Endpoint {
         self.jobs.get().inspect(|jobs| jobs.list().count_lost());
     }
 
-    /// How many messages a shared receiver has taken out of its lanes, and has not passed on.
-    fn held(&self, state: &TableState) -> u64 {
+    /// The receiver has taken a message out of its lane that no caller gets.
+    pub(super) fn pass_over(&self) {
+        // Relaxed: the receiver has written whether it is shared.
+        if self.passed_on.load(Relaxed) != NOT_SHARED {
+            self.passed_over.increment_alone();
+            self.shard.upgrade().inspect(|shard| shard.notify_drain());
+        }
+    }
+
+    /// How many of the received messages a shared receiver has passed on or dropped. [`NOT_SHARED`] for any other.
+    fn released(&self) -> u64 {
         // Relaxed: a count. An old value is too low, so no message is overlooked.
-        match self.passed_on.load(Relaxed) {
+        self.passed_on.load(Relaxed) + self.passed_over.get()
+    }
+
+    /// How many messages a shared receiver has taken out of its lanes, and still has.
+    fn held(&self, state: &TableState) -> u64 {
+        match self.released() {
             NOT_SHARED => 0,
-            passed_on => state.received().saturating_sub(passed_on),
+            released => state.received().saturating_sub(released),
         }
     }
 
