@@ -98,6 +98,8 @@ struct State {
     lingering: Option<Period>,
     /// Set while the pool has no worker after that time. Its drop ends the timer that would forget the pool.
     absence: Option<oneshot::Sender<()>>,
+    /// The absent pool has given up all jobs that were sent before its absence.
+    misses_jobs: bool,
     /// The node leaves, or the engine is closed.
     is_closed: bool,
     /// Each worker has to end at once, for this reason.
@@ -120,7 +122,7 @@ pub(super) struct Orphans {
     pub(super) jobs: Vec<Job>,
     /// The node of the last worker, and the reason of its end.
     pub(super) last_end: Option<(NodeId, Ended)>,
-    /// The jobs have come when the pool did not linger any more.
+    /// The jobs were sent when the pool did not linger any more.
     pub(super) were_missed: bool,
 }
 
@@ -176,6 +178,7 @@ impl Pool {
         self.change(|state| {
             state.stop_lingering();
             state.absence = None;
+            state.misses_jobs = false;
             let duty = state.aborted.map_or(Duty::Active, Duty::Ended);
             state.schedule.join(Worker::new(id, profile, duty));
         });
@@ -229,6 +232,12 @@ impl Pool {
         Some(ended)
     }
 
+    /// All further jobs of an absent pool were sent during its absence.
+    pub(super) fn begin_missing_jobs(&self) {
+        let mut state = self.state.lock();
+        state.misses_jobs = state.absence.is_some();
+    }
+
     pub(super) fn is_absent(&self) -> bool {
         self.state.lock().absence.is_some()
     }
@@ -278,7 +287,7 @@ impl Pool {
         let state = &mut *self.state.lock();
         let jobs =
             if state.lingering.is_none() { state.schedule.take_orphans() } else { return None };
-        let were_missed = state.absence.is_some();
+        let were_missed = state.misses_jobs;
         (!jobs.is_empty()).then(|| Orphans { jobs, last_end: state.last_end.clone(), were_missed })
     }
 

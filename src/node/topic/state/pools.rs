@@ -13,7 +13,8 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::sync::oneshot;
+use tokio::time::sleep;
 
 use super::TopicState;
 use crate::engine::Selectable;
@@ -84,16 +85,37 @@ impl TopicState {
         period.into_iter().for_each(|period| self.linger(pool, period));
         self.give_up_orphans(pool);
         if let Some(ended) = is_member.then(|| pool.begin_absence()).flatten() {
-            let (topic, pool) = (self.this.clone(), Arc::downgrade(pool));
-            self.core.tasks.spawn(async move {
-                if timeout(ABSENCE_MAX, ended).await.is_err()
-                    && let Some((topic, pool)) = topic.upgrade().zip(pool.upgrade())
-                {
-                    topic.forget_pool(&pool);
-                }
-            });
+            self.watch_absence(pool, ended);
         }
         self.count_subscribers();
+    }
+
+    /// Starts the task that follows an absent pool until its absence has `ended`, or the pool is forgotten.
+    fn watch_absence(&self, pool: &Arc<Pool>, ended: oneshot::Receiver<()>) {
+        let fed = pool.fed(self.core.engine.clock());
+        let (topic, pool) = (self.this.clone(), Arc::downgrade(pool));
+        let absence = async move {
+            let upgrade = || topic.upgrade().zip(pool.upgrade());
+            // Backpressure has kept earlier jobs in the lanes. The pool has not missed these, and an outbox may have
+            // sent them to no other subscriber.
+            fed.await;
+            if let Some((topic, pool)) = upgrade() {
+                topic.give_up_orphans(&pool);
+                pool.begin_missing_jobs();
+            }
+
+            sleep(ABSENCE_MAX).await;
+            if let Some((topic, pool)) = upgrade() {
+                topic.forget_pool(&pool);
+            }
+        };
+        self.core.tasks.spawn(async move {
+            tokio::select! {
+                biased;
+                _ = ended => {}
+                () = absence => {}
+            }
+        });
     }
 
     /// Takes a pool without an active worker out of the group. False if it has one, or is no member.
