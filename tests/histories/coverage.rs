@@ -5,16 +5,19 @@ use std::fmt::Debug;
 
 use mainspring::node::Undeliverable;
 
+use crate::check;
 use crate::log::{Answer, Entry, Log};
 use crate::step::{Fault, Step};
 
 /// Each subject with its kinds.
 pub const REQUIRED: &[(&str, &str)] = &[
-    ("step", "Start Subscribe Unsubscribe Send Noise DropNode Kill Wait Settle"),
+    ("step", "Start Subscribe Unsubscribe Send Noise DropNode Abort Kill Wait Settle"),
     ("fault", "Move Pause Loss Stall"),
     ("cut", "node link one-way-node one-way-link"),
     ("removal", "topic group"),
-    ("reader", "Plain Events Stage Pool"),
+    ("reader", "Plain Events Stage Pool Batches Handler Shared"),
+    ("dies", "Batches Shared handle"),
+    ("new node", "publishes"),
     ("sent", "Broadcast Publish PublishOrReturn All Keyed Turn answer unheard"),
     ("flaw", "SkipsField SerializeFails SerializePanics DeserializeFails DeserializePanics"),
     ("flaw", "WorkerFailsOnce WorkerFailsAlways"),
@@ -25,7 +28,8 @@ pub const REQUIRED: &[(&str, &str)] = &[
     ("topic", "late"),
     ("event", "Disconnected MemberDown"),
     ("down", "Failed Left Replaced"),
-    ("Flush", "Yes"),
+    ("Flush", "Yes Undelivered"),
+    ("Open", "Yes No"),
     ("Leave", "Yes No"),
     ("Drain", "Yes No"),
     ("Attached", "Yes No"),
@@ -40,7 +44,7 @@ pub fn kinds(table: &[(&str, &str)]) -> impl Iterator<Item = String> {
 }
 
 pub fn seen(log: &Log) -> BTreeSet<String> {
-    let mut seen = BTreeSet::new();
+    let mut seen = check::situations(log);
     let mut see = |subject: &str, kind: &str| {
         seen.insert(format!("{subject} {kind}"));
     };
@@ -54,6 +58,7 @@ pub fn seen(log: &Log) -> BTreeSet<String> {
             Entry::Step(step) => see("step", &variant(step)),
             Entry::Opened { subscribers: 1.., .. } => see("topic", "late"),
             Entry::Subscribed { habits, .. } => see("reader", &variant(&habits.style)),
+            Entry::Abandoned { .. } => see("dies", "handle"),
             Entry::Removed { through_group: true, .. } => see("removal", "group"),
             Entry::Removed { .. } => see("removal", "topic"),
             Entry::Sent(sent) if sent.members.is_empty() => see("sent", "unheard"),

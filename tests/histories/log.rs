@@ -49,6 +49,11 @@ pub enum Entry {
         sub: Sub,
         job: JobId,
     },
+    /// A handle of a shared receiver is dropped with this job.
+    Abandoned {
+        sub: Sub,
+        job: JobId,
+    },
     Gap {
         sub: Sub,
         gap: Gap,
@@ -109,6 +114,8 @@ pub struct Receipt {
     pub job: Job,
     pub seq: Seq,
     pub origin: Option<(Run, Seq)>,
+    /// Where the call has begun, if it can return a batch, or runs beside others.
+    pub asked: Option<Line>,
 }
 
 #[derive(Debug)]
@@ -123,6 +130,8 @@ pub struct Report {
 pub enum Answer {
     Yes,
     No,
+    /// The count of a flush that has failed.
+    Undelivered(u64),
     Reached(Result<Seq, ReachedError>),
 }
 
@@ -144,6 +153,11 @@ pub fn add(entry: Entry) -> Line {
     let Log { now_ms, entries } = &mut *LOG.lock();
     entries.push((*now_ms, entry));
     entries.len() - 1
+}
+
+/// Returns the line of the last entry.
+pub fn last_line() -> Line {
+    LOG.lock().entries.len() - 1
 }
 
 pub fn set_time(now_ms: u64) {
@@ -175,6 +189,10 @@ pub fn take() -> Log {
 impl Log {
     pub fn entries(&self) -> impl Iterator<Item = (Line, &Entry)> {
         self.entries.iter().map(|(_, entry)| entry).enumerate()
+    }
+
+    pub fn entries_mut(&mut self) -> impl Iterator<Item = &mut Entry> {
+        self.entries.iter_mut().map(|(_, entry)| entry)
     }
 
     pub fn time_ms(&self, line: Line) -> u64 {

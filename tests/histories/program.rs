@@ -1,6 +1,7 @@
 //! A user's program on one node. Its methods are called inside the node's runtime.
 
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -190,8 +191,21 @@ impl Program {
     fn begin(&mut self, line: Line, call: Call, ids: &Ids) -> Option<BoxFuture<'static, Answer>> {
         Some(match call {
             Call::Flush { topic } => with_outlet!(self.outlet(topic)?, |it| it.topic.flush())
-                .map(|_| Answer::Yes)
+                .map(|result| {
+                    result.map_or_else(|it| Answer::Undelivered(it.undelivered), |()| Answer::Yes)
+                })
                 .boxed(),
+            Call::Open { topic, capacity, message_max } => {
+                let outlet = self.outlet(topic).filter(|_| self.is_member())?;
+                let mut options = self.node.as_ref()?.topic_options();
+                if let Some(messages) = capacity {
+                    options = options.capacity(messages);
+                }
+                if let Some(bytes) = message_max {
+                    options = options.message_max(bytes);
+                }
+                ready(with_outlet!(outlet, |it| it.open_again(options)).into()).boxed()
+            }
             Call::Leave { within_ms, exits } => {
                 let leaving = self.node.as_ref()?.leave(Duration::from_millis(within_ms));
                 self.is_leaving = true;

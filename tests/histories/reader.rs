@@ -4,19 +4,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use mainspring::node::{Gap, Received};
 use mainspring::supervise::{Child, Context, Kept, LendError, Restart, Supervisor};
-use mainspring::{Event, Receiver, RecvError, Seq};
+use mainspring::{Event, Receiver, RecvError, Seq, SharedReceiver};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::log::{self, Entry, Receipt};
+use crate::log::{self, Entry, Line, Receipt};
 use crate::message::{Carrier, Flaw, Job};
 use crate::sender::AnyOutlet;
 use crate::step::{Habits, Run, Style, Sub};
 
 const WORKERS: usize = 3;
-/// The most messages that a stage declares handled at once.
+/// The most messages of a batch, and that a stage declares handled at once.
 const BATCH_MAX: usize = 5;
 
 /// What a subscription yields.
@@ -73,6 +74,12 @@ impl Reader {
             Style::Plain => self.read_messages(receiver).await,
             Style::Events | Style::Stage => self.read_events(receiver).await,
             Style::Pool { .. } => self.clone().supervise(Kept::new(receiver)).await,
+            Style::Batches => self.collect_batches(receiver).await,
+            Style::Handler => self.handle_batches(receiver).await,
+            Style::Shared { batch_max } => {
+                let shared = receiver.into_shared();
+                join_all((0..WORKERS).map(|_| self.share(&shared, batch_max))).await;
+            }
         }
         log::add(Entry::Closed { sub: self.sub });
     }
@@ -85,7 +92,7 @@ impl Reader {
                 Ok(message) => message,
                 Err(error) => return assert_eq!(error, RecvError::Closed),
             };
-            self.note_received(seq, &item);
+            self.note_received(seq, &item, None);
             self.work(&item.job()).await;
             log::add(Entry::Handled { sub: self.sub, job: item.job().id });
         }
@@ -111,7 +118,7 @@ impl Reader {
             self.note_missed(receiver.missed());
             match next {
                 Some(Event::Message(seq, item)) => {
-                    self.note_received(seq, &item);
+                    self.note_received(seq, &item, None);
                     self.work(&item.job()).await;
                     batch.push((seq, item.job().id));
                 }
@@ -122,6 +129,79 @@ impl Reader {
                 Some(_) => {}
                 None => return,
             }
+        }
+    }
+
+    async fn collect_batches(&self, mut receiver: Receiver<impl Item>) {
+        loop {
+            let (asked, mut batch) = (log::last_line(), Vec::new());
+            let next = receiver.recv_batch_async(BATCH_MAX, &mut batch).await;
+            self.note_missed(receiver.missed());
+            if let Err(error) = next {
+                return assert_eq!(error, RecvError::Closed);
+            }
+
+            self.work_on_batch(asked, &batch).await;
+            self.note_handled(&batch);
+            if fastrand::bool() {
+                receiver.handled(batch.last().unwrap().0);
+                self.pause().await;
+            }
+        }
+    }
+
+    async fn handle_batches(&self, mut receiver: Receiver<impl Item>) {
+        loop {
+            let (asked, mut batch) = (log::last_line(), Vec::new());
+            let keep = |seq, item| batch.push((seq, item));
+            let next = receiver.handle_batch_async(BATCH_MAX, keep).await;
+            self.note_missed(receiver.missed());
+            if let Err(error) = next {
+                return assert_eq!(error, RecvError::Closed);
+            }
+
+            batch.iter().for_each(|(seq, item)| self.note_received(*seq, item, Some(asked)));
+            self.note_handled(&batch);
+            self.pause().await;
+        }
+    }
+
+    /// One of the workers of a shared receiver. After a flawed job, it goes on with a new handle.
+    async fn share(&self, shared: &SharedReceiver<impl Item>, batch_max: usize) {
+        let mut handle = shared.clone();
+        loop {
+            let (asked, mut batch) = (log::last_line(), Vec::new());
+            let next = match batch_max {
+                1 => handle.recv_async().await.map(|message| batch.push(message)),
+                _ => handle.recv_batch_async(batch_max, &mut batch).await.map(drop),
+            };
+            self.note_missed(handle.missed());
+            if let Err(error) = next {
+                return assert_eq!(error, RecvError::Closed);
+            }
+
+            self.work_on_batch(asked, &batch).await;
+            let mut flaws = batch.iter().map(|(_, item)| item.job().flaw);
+            if flaws.any(|it| matches!(it, Flaw::WorkerFailsOnce | Flaw::WorkerFailsAlways)) {
+                for (_, item) in &batch {
+                    log::add(Entry::Abandoned { sub: self.sub, job: item.job().id });
+                }
+                handle = shared.clone();
+                continue;
+            }
+
+            self.note_handled(&batch);
+            if fastrand::bool() {
+                handle.handled(batch.last().unwrap().0);
+                self.pause().await;
+            }
+        }
+    }
+
+    async fn work_on_batch(&self, asked: Line, batch: &[(Seq, impl Item)]) {
+        batch.iter().for_each(|(seq, item)| self.note_received(*seq, item, Some(asked)));
+        for (_, item) in batch {
+            self.work(&item.job()).await;
         }
     }
 
@@ -157,7 +237,7 @@ impl Reader {
                 }
             };
             if loan.repeats() == 0 {
-                self.note_received(loan.seq(), &*loan);
+                self.note_received(loan.seq(), &*loan, None);
             }
 
             self.work(&loan.job()).await;
@@ -170,20 +250,30 @@ impl Reader {
         }
     }
 
-    async fn work(&self, job: &Job) {
+    async fn pause(&self) {
         if self.habits.work_ms > 0 {
             // Simulated time: this is the reader's work, not a wait for an event.
             sleep(Duration::from_millis(fastrand::u64(..=self.habits.work_ms))).await;
         }
         self.is_stalled.subscribe().wait_for(|is_stalled| !is_stalled).await.unwrap();
+    }
+
+    async fn work(&self, job: &Job) {
+        self.pause().await;
         if let (Some(answers), Some(route)) = (&self.answers, self.habits.answers) {
             answers.send_one(route, Some((self.sub, job.id))).await;
         }
     }
 
-    fn note_received(&self, seq: Seq, item: &impl Item) {
-        let receipt = Receipt { sub: self.sub, job: item.job(), seq, origin: item.origin() };
+    fn note_received(&self, seq: Seq, item: &impl Item, asked: Option<Line>) {
+        let receipt = Receipt { sub: self.sub, job: item.job(), seq, origin: item.origin(), asked };
         log::add(Entry::Received(receipt));
+    }
+
+    fn note_handled(&self, batch: &[(Seq, impl Item)]) {
+        for (_, item) in batch {
+            log::add(Entry::Handled { sub: self.sub, job: item.job().id });
+        }
     }
 
     fn note_missed(&self, total: u64) {

@@ -51,6 +51,15 @@ const KINDS: &[(Kind, u8, usize)] = &[
     (Script::lose, 20, 2),
 ];
 
+/// The further kinds of the even seeds. A test names an odd seed, so the odd ones keep their steps.
+const EVEN_KINDS: &[(Kind, u8, usize)] = &[
+    (Script::subscribe_in_batches, 100, 7),
+    (Script::start_and_publish, 70, 2),
+    (Script::drop_busy, 50, 2),
+    (Script::abort, 30, 1),
+    (Script::open_again, 30, 1),
+];
+
 pub struct Script {
     pub rng: Rng,
     pub world: World,
@@ -63,7 +72,8 @@ pub fn play(seed: u64) {
     let mut rng = Rng::with_seed(seed);
     // The nodes, the programs and the network draw from the generator of the thread.
     fastrand::seed(rng.u64(..));
-    let chosen = KINDS.iter().filter(|(_, percent, _)| rng.u8(..100) < *percent);
+    let further = if seed.is_multiple_of(2) { EVEN_KINDS } else { &[] };
+    let chosen = KINDS.iter().chain(further).filter(|(_, percent, _)| rng.u8(..100) < *percent);
     let kinds: Vec<_> = chosen.flat_map(|&(kind, _, weight)| vec![kind; weight]).collect();
     let mut script = Script::new(rng);
 
@@ -211,6 +221,55 @@ impl Script {
             answers: (topic == TopicName::Jobs && self.rng.u8(..3) == 0).then_some(route),
         };
         self.world.programs[&node].is_member().then_some(Step::Subscribe { node, topic, habits })
+    }
+
+    /// Chooses a subscriber that receives batches, or shares its receiver.
+    fn subscribe_in_batches(&mut self, node: Run) -> Option<Step> {
+        let Step::Subscribe { topic, habits, .. } = self.subscribe(node)? else { return None };
+        let [single, batches] = [1, 3].map(|batch_max| Style::Shared { batch_max });
+        let style = self.pick([Style::Batches, Style::Batches, Style::Handler, single, batches]);
+        Some(Step::Subscribe { node, topic, habits: Habits { style, ..habits } })
+    }
+
+    /// Drops a subscriber that hangs in its work.
+    fn drop_busy(&mut self, node: Run) -> Option<Step> {
+        let sub = self.sub(node)?;
+        self.world.take(Step::Fault { fault: Fault::Stall { sub }, ms: 100 });
+        self.take(Self::send);
+        self.world.take(Step::Wait { ms: 50 });
+        self.world.programs.contains_key(&node).then_some(Step::Unsubscribe { node, sub })
+    }
+
+    /// Starts a node that publishes at once. It may be cut off from another one, and may leave soon.
+    fn start_and_publish(&mut self, other: Run) -> Option<Step> {
+        let start @ Step::Start { node, .. } = self.start()? else { return None };
+        self.world.take(start);
+        if self.rng.u8(..4) == 0 {
+            let fault = Fault::Cut { node, other: Some(other), both_ways: true };
+            let ms = self.rng.u64(1..6000);
+            self.world.take(Step::Fault { fault, ms });
+        }
+        for _ in 0..self.pick([1, 3]) {
+            let Step::Send { topic, burst, .. } = self.send(node)? else { return None };
+            let burst = Burst { route: Route::Publish, is_stamped: false, ..burst };
+            self.world.take(Step::Send { node, topic, burst });
+            self.wait();
+        }
+        self.leave(node).filter(|_| self.rng.bool())
+    }
+
+    pub fn abort(&mut self, node: Run) -> Option<Step> {
+        self.world.programs[&node].node.is_some().then_some(Step::Abort { node })
+    }
+
+    fn open_again(&mut self, node: Run) -> Option<Step> {
+        let Settings { capacity, message_max, .. } = self.world.programs[&node].settings;
+        let call = Call::Open {
+            topic: self.topic(),
+            capacity: self.pick([None, Some(capacity), Some(8)]),
+            message_max: self.pick([None, Some(message_max), Some(1 << 20)]),
+        };
+        Some(Step::Call { node, call })
     }
 
     fn send(&mut self, node: Run) -> Option<Step> {

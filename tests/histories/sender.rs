@@ -185,6 +185,15 @@ impl<M: Carrier> Outlet<M> {
         }
     }
 
+    /// Returns false if the node refuses the settings.
+    pub fn open_again(&self, options: TopicOptions<'_>) -> bool {
+        match options.open::<M>(self.topic.name()) {
+            Ok(_) => true,
+            Err(TopicError::OtherSettings { .. }) => false,
+            Err(error) => panic!("{error}"),
+        }
+    }
+
     pub fn remove(&self, nth: usize, through_group: bool) {
         let members = self.topic.group().members();
         let Some(member) = members.iter().cycle().nth(nth) else { return };

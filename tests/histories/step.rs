@@ -69,6 +69,10 @@ pub enum Step {
     DropNode {
         node: Run,
     },
+    /// Calls `Node::abort`, also while the node leaves. The program goes on.
+    Abort {
+        node: Run,
+    },
     /// Takes the node off the network, and drops its runtime.
     Kill {
         node: Run,
@@ -118,6 +122,12 @@ pub enum Style {
     Stage,
     /// Supervised workers share a `Kept`.
     Pool { is_stage: bool },
+    /// Collects batches, and works on them after the call.
+    Batches,
+    /// Works in the closure of a batch, and then pauses.
+    Handler,
+    /// Workers have a handle of a shared receiver each. A job with a flaw for workers ends its handle.
+    Shared { batch_max: usize },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -158,6 +168,12 @@ impl Route {
 pub enum Call {
     Flush {
         topic: TopicName,
+    },
+    /// Opens the topic again. Names the settings that are given.
+    Open {
+        topic: TopicName,
+        capacity: Option<usize>,
+        message_max: Option<usize>,
     },
     /// With `exits`, the process ends as soon as the call returns.
     Leave {

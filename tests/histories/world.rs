@@ -4,6 +4,7 @@
 //! sent, and then each runtime runs to the end of the tick. A paused node skips its turns.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use mainspring::node::{Node, NodeId, Secret};
@@ -111,6 +112,7 @@ impl World {
             | Step::Noise { node, .. }
             | Step::Call { node, .. }
             | Step::Act { node, .. }
+            | Step::Abort { node }
             | Step::DropNode { node } => self.take_in_program(node, line, step),
         }
     }
@@ -138,6 +140,7 @@ impl World {
             Step::Call { call, .. } => program.call(line, call, &self.ids),
             Step::Act { act, .. } => program.act(line, act, &self.ids),
             Step::DropNode { .. } => program.node = None,
+            Step::Abort { .. } => Arc::into_inner(program.node.take().unwrap()).unwrap().abort(),
             _ => unreachable!("{step:?} is no step of a program"),
         }
     }

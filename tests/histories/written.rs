@@ -168,6 +168,8 @@ fn a_rejection_outlives_the_connection_that_has_lost_it() {
         start(2),
         subscribe(2),
         Step::Settle,
+        // In the first seconds of its node, the publisher would wait for an answer of the other one.
+        Step::Wait { ms: 3000 },
         // The messages arrive, and no answer does. The cut outlasts the connection, but not the membership.
         Step::Fault { fault: Fault::Cut { node: 2, other: Some(1), both_ways: false }, ms: 2000 },
         Step::Send { node: 1, topic: TOPIC, burst },

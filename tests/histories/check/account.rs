@@ -58,6 +58,12 @@ fn rule(facts: &Facts<'_>, message: &Message<'_>) -> Verdict {
         "leave",
         "line {line}: job {job:?} is accepted after the leave"
     );
+    // An outbox belongs to the engine. It reaches the links until they have ended, and they report what it sends.
+    demand!(
+        *line < facts.nodes[node].abort || route.uses_outbox(),
+        "abort",
+        "line {line}: job {job:?} is accepted after the abort"
+    );
 
     let receivers = message.received.keys().map(|sub| facts.subs[sub].node);
     let nodes: BTreeSet<_> = receivers.chain(message.reports.iter().map(|(_, it)| it.to)).collect();
@@ -122,7 +128,10 @@ fn reason(facts: &Facts<'_>, message: &Message<'_>, line: Line, report: &Report)
     let window = facts.window(message.line, line);
     let mut subs = facts.subs_on(report.to, message.sent.topic);
     let may_break = facts.may_break([message.sent.node, report.to], message.line, line);
+    let is_abandoned =
+        message.abandoned.iter().any(|(sub, at)| facts.subs[sub].node == report.to && *at < line);
     let has_cause = match report.reason {
+        Undeliverable::Ended(Ended::Dropped) if is_abandoned => true,
         Undeliverable::Ended(Ended::Removed) => {
             let is_removal = |entry: &Entry| match *entry {
                 Entry::Removed { topic, on, .. } => on == report.to && topic == message.sent.topic,

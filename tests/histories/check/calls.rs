@@ -8,6 +8,7 @@ use mainspring::{Reason, Seq};
 use super::Verdict;
 use super::account::is_accounted_for;
 use super::facts::{Facts, Message, Subscription};
+use super::start_up;
 use crate::log::{Answer, Entry, Line};
 use crate::message::JobId;
 use crate::step::{AMPLE_MS, Call, Run, Stamp, Sub, TopicName};
@@ -53,7 +54,14 @@ fn returned(facts: &Facts<'_>, node: Run, call: Call, during: During, answer: &A
     let took_ms = facts.log.time_ms(end) - facts.log.time_ms(start);
     demand!(took_ms < AMPLE_MS - 1000, "liveness", "{call:?} of line {start} takes {took_ms} ms");
     match (call, answer) {
-        (Call::Flush { topic }, _) => flush(facts, node, topic, during),
+        (Call::Flush { topic }, _) => flush(facts, node, topic, during, answer),
+        (Call::Open { capacity, message_max, .. }, _) => {
+            let life = &facts.nodes[&node];
+            let agrees = capacity.is_none_or(|it| it == life.capacity)
+                && message_max.is_none_or(|it| it == life.message_max);
+            demand!(*answer == agrees.into(), "second opening", "line {end}: {answer:?}");
+            Ok(())
+        }
         (Call::Leave { .. }, _) => leave(facts, node, end, answer),
         (Call::Drain { sub }, _) => drain(facts, &facts.subs[&sub], during, answer),
         (Call::Reached { sub, stamp }, Answer::Reached(result)) => {
@@ -79,7 +87,14 @@ fn returned(facts: &Facts<'_>, node: Run, call: Call, during: During, answer: &A
     }
 }
 
-fn flush(facts: &Facts<'_>, node: Run, topic: TopicName, during: During) -> Verdict {
+/// A flush waits for each earlier message. It counts the reports since the last flush that returned before its call.
+fn flush(
+    facts: &Facts<'_>,
+    node: Run,
+    topic: TopicName,
+    during: During,
+    answer: &Answer,
+) -> Verdict {
     let Range { start, end } = during;
     for message in facts.sent_by(node, topic).filter(|it| it.line < start) {
         demand!(
@@ -89,6 +104,22 @@ fn flush(facts: &Facts<'_>, node: Run, topic: TopicName, during: During) -> Verd
             message.sent.job
         );
     }
+
+    let is_flush = |entry: &Entry| match *entry {
+        Entry::Returned { node: at, call: Call::Flush { topic: of }, .. } => {
+            (at, of) == (node, topic)
+        }
+        _ => false,
+    };
+    let flushes = facts.log.entries().take(start).filter(|(_, entry)| is_flush(entry));
+    let since = flushes.last().map_or(0, |(line, _)| line);
+    let reports = facts.sent_by(node, topic).flat_map(|it| &it.reports);
+    let count = reports.filter(|(line, _)| (since..end).contains(line)).count() as u64;
+    demand!(
+        *answer == if count == 0 { Answer::Yes } else { Answer::Undelivered(count) },
+        "result of a flush",
+        "line {end}: {answer:?}, after {count} reports since line {since}"
+    );
     Ok(())
 }
 
@@ -145,6 +176,7 @@ fn leave(facts: &Facts<'_>, node: Run, end: Line, answer: &Answer) -> Verdict {
         };
         let has_cause = life.aborted < end
             || sent().any(is_lost)
+            || sent().any(|it| start_up::may_be_early(facts, it))
             || subs.any(|sub| may_lose(facts, sub, life.ending..end));
         demand!(has_cause, "leave", "line {end}: false without a cause");
         return Ok(());

@@ -7,7 +7,7 @@ use mainspring::node::Gap;
 use super::{Verdict, Violation};
 use crate::log::{Answer, Entry, Line, Log, Receipt, Report, Sent};
 use crate::message::{Job, JobId};
-use crate::step::{Call, Fault, Habits, Run, Step, Sub, TopicName};
+use crate::step::{Call, Fault, Habits, Run, Step, Style, Sub, TopicName};
 use crate::world::TICK_MS_MAX;
 
 /// The line of something that has not happened.
@@ -29,6 +29,8 @@ pub struct Message<'a> {
     pub sent: &'a Sent,
     pub received: BTreeMap<Sub, &'a Receipt>,
     pub handled: BTreeMap<Sub, Line>,
+    /// Where a handle of a shared receiver was dropped with it.
+    pub abandoned: BTreeMap<Sub, Line>,
     pub reports: Vec<(Line, &'a Report)>,
 }
 
@@ -59,8 +61,10 @@ pub struct Life {
     pub started: Line,
     /// Where it began to end, in any way.
     pub ending: Line,
-    /// Where it began an end that was not in order: a kill, a drop, or a leave that ran out of time.
+    /// Where it began an end that was not in order: a kill, a drop, an abort, or a leave that ran out of time.
     pub aborted: Line,
+    /// Where `abort` was called.
+    pub abort: Line,
     /// Where `leave` returned.
     pub left: Line,
     pub exited: Line,
@@ -97,6 +101,12 @@ impl<'a> Facts<'a> {
         };
         log.entries().try_for_each(|(line, entry)| facts.add(line, entry))?;
         facts.find_timeouts();
+        // The workers of a shared receiver wake in any order, but their numbers have that of the hand-out.
+        for sub in
+            facts.subs.values_mut().filter(|it| matches!(it.habits.style, Style::Shared { .. }))
+        {
+            sub.received.sort_by_key(|(_, receipt)| receipt.seq);
+        }
         Ok(facts)
     }
 
@@ -154,6 +164,7 @@ impl<'a> Facts<'a> {
                     sent,
                     received: BTreeMap::new(),
                     handled: BTreeMap::new(),
+                    abandoned: BTreeMap::new(),
                     reports: Vec::new(),
                 };
                 self.messages.insert(sent.job.id, message);
@@ -170,6 +181,9 @@ impl<'a> Facts<'a> {
                 let is_new =
                     self.messages.get_mut(job).unwrap().handled.insert(*sub, line).is_none();
                 demand!(is_new, "at most once", "line {line}: job {job} is handled again");
+            }
+            Entry::Abandoned { sub, job } => {
+                self.messages.get_mut(job).unwrap().abandoned.insert(*sub, line);
             }
             Entry::Undelivered(report) => {
                 self.message(line, &report.job)?.reports.push((line, report));
@@ -207,6 +221,7 @@ impl<'a> Facts<'a> {
                     started: line,
                     ending: NEVER,
                     aborted: NEVER,
+                    abort: NEVER,
                     left: NEVER,
                     exited: NEVER,
                 };
@@ -221,7 +236,12 @@ impl<'a> Facts<'a> {
             }
             // A leave goes on when its `Node` is dropped.
             Step::DropNode { node } if self.nodes[&node].ending < line => {}
-            Step::DropNode { node } | Step::Kill { node } if self.nodes[&node].left == NEVER => {
+            Step::DropNode { node } | Step::Abort { node } | Step::Kill { node }
+                if self.nodes[&node].left == NEVER =>
+            {
+                if matches!(step, Step::Abort { .. }) {
+                    self.life(node).abort = line;
+                }
                 keep_first(&mut self.life(node).ending, line);
                 keep_first(&mut self.life(node).aborted, line);
             }

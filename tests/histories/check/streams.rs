@@ -13,6 +13,8 @@ struct Stretch<'a> {
     publisher: Run,
     from: Line,
     to: Line,
+    /// The receiver has counted no gap of the stretch by this line. A batch counts its gaps before its first message.
+    uncounted: Line,
     is_first: bool,
     /// The messages that the subscriber has surely missed here.
     missing: Vec<JobId>,
@@ -56,6 +58,7 @@ fn order(facts: &Facts<'_>, sub: &Subscription<'_>) -> Verdict {
         demand!(facts.can_arrive(message, sub.node), "limits", "line {line}: job {job:?} arrives");
         if let Some(last) = latest.insert(message.sent.node, receipt) {
             let is_later = last.job.id < job.id
+                && last.asked.is_none_or(|asked| asked < line)
                 && last.seq < receipt.seq
                 && (last.origin.is_none() || last.origin < receipt.origin);
             demand!(is_later, "order", "line {line}: {receipt:?} comes after {last:?}");
@@ -84,6 +87,7 @@ fn stretches<'a>(facts: &'a Facts<'a>, sub: &Subscription<'_>, publisher: Run) -
     let begin = |from| Stretch {
         publisher,
         from,
+        uncounted: from,
         to: sub.closed.min(facts.nodes[&sub.node].exited),
         is_first: from == sub.began,
         missing: Vec::new(),
@@ -93,8 +97,9 @@ fn stretches<'a>(facts: &'a Facts<'a>, sub: &Subscription<'_>, publisher: Run) -
     let mut open = begin(sub.began);
     for message in facts.sent_by(publisher, sub.topic).filter(|it| it.line > sub.began) {
         let id = message.sent.job.id;
-        if let Some(&(line, _)) = sub.received.iter().find(|(_, it)| it.job.id == id) {
-            stretches.push(Stretch { to: line, ..std::mem::replace(&mut open, begin(line)) });
+        if let Some(&(line, receipt)) = sub.received.iter().find(|(_, it)| it.job.id == id) {
+            let next = Stretch { uncounted: receipt.asked.unwrap_or(line), ..begin(line) };
+            stretches.push(Stretch { to: line, ..std::mem::replace(&mut open, next) });
             continue;
         }
 
@@ -143,7 +148,7 @@ fn may_be_cut(
 }
 
 fn gaps(facts: &Facts<'_>, sub: &Subscription<'_>, stretch: &Stretch<'_>) -> Verdict {
-    let Stretch { publisher, from, to, is_first, ref missing, ref candidates } = *stretch;
+    let Stretch { publisher, from, to, is_first, ref missing, ref candidates, .. } = *stretch;
     let is_here =
         |(line, gap): &&(Line, &Gap)| (from..to).contains(line) && gap.node.life() == publisher;
     let gaps = || sub.gaps.iter().filter(is_here);
@@ -203,9 +208,9 @@ fn missed_agrees_with_gaps(sub: &Subscription<'_>) -> Verdict {
 
 /// A subscriber that sees no notices finds each gap in its count, by the time of the next message.
 fn missed(facts: &Facts<'_>, sub: &Subscription<'_>, stretches: &[Stretch<'_>]) -> Verdict {
-    let is_cut = |it: &Stretch<'_>| may_be_cut(facts, sub, it.publisher, it.from, it.to);
+    let is_cut = |it: &Stretch<'_>| may_be_cut(facts, sub, it.publisher, it.uncounted, it.to);
     for stretch in stretches {
-        let Stretch { from, to, is_first, ref missing, .. } = *stretch;
+        let Stretch { uncounted: from, to, is_first, ref missing, .. } = *stretch;
         // A gap of unknown size counts as one, or as none if the node was silent.
         let least =
             if is_cut(stretch) { missing.len().min(usize::from(!is_first)) } else { missing.len() };
