@@ -3,10 +3,12 @@
 //! A seed chooses the line, its busy topics, and some *scenes* that run side by side. A scene checks what it receives,
 //! and ends when all has come. A scene that does not end has starved.
 //!
-//! `pools` has the scenes with hung, broken and busy workers, and `stages` those with batches and closes. `topics` has
-//! the busy topics, and what has to pass them. Each file also runs its scenes alone, in each of their forms.
+//! `pools` has the scenes with hung, broken and busy workers, and `stages` those with batches and closes. `shared` has
+//! workers that share a receiver. `topics` has the busy topics, and what has to pass them. Each file also runs its
+//! scenes alone, in each of their forms.
 
 mod pools;
+mod shared;
 mod stages;
 mod topics;
 
@@ -33,8 +35,10 @@ const PLAIN: Settings = Settings {
     unhandled_max: 1 << 20,
 };
 
-pub const REQUIRED: &[(&str, &str)] =
-    &[("scene", "Request LargeJob GivenBack Broken BadJobs OtherInput LostBatch Close")];
+pub const REQUIRED: &[(&str, &str)] = &[
+    ("scene", "Request LargeJob GivenBack Broken BadJobs OtherInput LostBatch Close"),
+    ("scene", "CollectedBatch SharedWorker"),
+];
 
 #[derive(Clone, Copy, Debug)]
 pub enum Scene {
@@ -46,10 +50,12 @@ pub enum Scene {
     OtherInput,
     LostBatch,
     Close,
+    CollectedBatch,
+    SharedWorker,
 }
 
 impl Scene {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 10] = [
         Self::Request,
         Self::LargeJob,
         Self::GivenBack,
@@ -58,6 +64,8 @@ impl Scene {
         Self::OtherInput,
         Self::LostBatch,
         Self::Close,
+        Self::CollectedBatch,
+        Self::SharedWorker,
     ];
 
     /// Plays a random form of the scene, beside so many busy topics.
@@ -71,6 +79,8 @@ impl Scene {
             Self::BadJobs => pools::bad_jobs(boss, staff, fastrand::bool()).await,
             Self::OtherInput => pools::other_input(boss, staff, choose(pools::Style::ALL)).await,
             Self::LostBatch => stages::lost_batch(boss, staff).await,
+            Self::CollectedBatch => stages::collected_batch(boss, staff).await,
+            Self::SharedWorker => shared::dying_handles(boss, staff, choose([1, 2, 8])).await,
             Self::Close => {
                 stages::close(boss, staff, choose(stages::Closer::ALL), fastrand::u8(1..60)).await;
             }

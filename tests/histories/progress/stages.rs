@@ -30,6 +30,27 @@ pub async fn lost_batch(boss: &Node, staff: &Node) {
     }
 }
 
+/// A worker is lost with the second batch that it has collected. Its successor gets that batch, and not the first.
+pub async fn collected_batch(boss: &Node, staff: &Node) {
+    let rows = boss.topic_options().require_pool("workers").open::<Bytes>("collected").unwrap();
+    rows.broadcaster().send_batch((0..8).map(|number| job(number, 1))).unwrap();
+    let mut lost = worker(staff, rows.name());
+    until(|| lost.len() == 8).await;
+    for _ in 0..2 {
+        assert_eq!(lost.recv_batch_async(4, &mut Vec::new()).await, Ok(4));
+    }
+    until(|| rows.stats().pools[0].workers[0].held == 4).await;
+    assert!(timeout(Duration::from_secs(1), rows.flush()).await.is_err());
+    drop(lost);
+
+    let mut successor = worker(staff, rows.name());
+    for number in 4..8 {
+        assert_eq!(next(&mut successor).await.message[0], number);
+    }
+    successor.handled(Seq::MAX);
+    rows.flush().await.unwrap();
+}
+
 #[derive(Clone, Copy, Debug)]
 pub enum Closer {
     Subscriber,
@@ -250,8 +271,7 @@ fn what_a_closed_stage_never_handles_is_undelivered() {
         rows.publisher().send_async(7).await.unwrap();
         assert_eq!(close_and_read(&mut inbox).await, [7]);
         drop(inbox);
-        rows.flush().await.unwrap();
-        assert_eq!(rows.stats().undelivered, 1);
+        assert_eq!(rows.flush().await.unwrap_err().undelivered, 1);
     });
 }
 
@@ -398,4 +418,9 @@ fn a_stage_closes_behind_many_gaps() {
         }
         assert_eq!((close_and_read(&mut inbox).await.len(), inbox.missed()), (1100, 1100));
     });
+}
+
+#[test]
+fn the_drop_of_a_worker_does_not_finish_its_collected_batch() {
+    far_and_near(collected_batch);
 }

@@ -107,8 +107,8 @@ fn the_time_limit_of_a_job_runs_when_its_bytes_have_stopped() {
         assert!(timeout(Duration::from_secs(2), jobs.flush()).await.is_err());
 
         line.cut_for(Duration::from_secs(10));
-        timeout(Duration::from_secs(2), jobs.flush()).await.unwrap().unwrap();
-        assert_eq!(jobs.stats().undelivered, 1);
+        let flushed = timeout(Duration::from_secs(2), jobs.flush()).await.unwrap();
+        assert_eq!(flushed.unwrap_err().undelivered, 1);
     });
 }
 
