@@ -142,7 +142,15 @@ impl Endpoints {
             }
             Act::Flush => {
                 let flushed = self.topic.flush();
-                Some(flushed.map(move |_| note(Note::Flushed { node, called: line })).boxed())
+                Some(Box::pin(async move {
+                    let undelivered = flushed.await.map_or_else(|it| it.undelivered, |()| 0);
+                    note(Note::Flushed { node, called: line, undelivered });
+                }))
+            }
+            Act::Forget { pool } => {
+                let is_forgotten = self.topic.forget_pool(&pool.to_string());
+                note(Note::Forgot { node, pool, is_forgotten });
+                None
             }
         }
     }

@@ -51,6 +51,10 @@ pub enum Act {
         patience_ms: Option<u64>,
     },
     Flush,
+    /// Calls `forget_pool`.
+    Forget {
+        pool: char,
+    },
 }
 
 /// The settings of the topic and of the service on one node.
@@ -100,15 +104,28 @@ pub enum Style {
     Greedy,
     /// Has up to so many loans of a `Kept`, and finishes them in any order. In a stall, only the oldest one hangs.
     Kept { loans: usize },
+    /// Collects up to so many messages, and finishes them all at once.
+    Batches { max: usize },
+    /// Has so many handles of a shared receiver, each with one message. In a stall, only the first one hangs.
+    /// A handle may refuse its job by its drop.
+    Shared { handles: usize },
+}
+
+impl Role {
+    /// Whether the jobs that the player runs do not count against its prefetch.
+    pub fn is_shared_worker(self) -> bool {
+        matches!((self.part, self.style), (Part::Worker { .. }, Style::Shared { .. }))
+    }
 }
 
 impl Style {
     /// The player asks for a message while it holds fewer than these.
     pub fn held_max(self) -> usize {
         match self {
-            Self::Plain | Self::Polling { .. } => 1,
+            Self::Plain | Self::Polling { .. } | Self::Batches { .. } => 1,
             Self::Greedy => usize::MAX,
             Self::Kept { loans } => loans,
+            Self::Shared { handles } => handles,
         }
     }
 
@@ -212,6 +229,14 @@ pub enum Note {
     Flushed {
         node: Run,
         called: Line,
+        /// The count of the error, or 0.
+        undelivered: u64,
+    },
+    /// The result of `forget_pool`.
+    Forgot {
+        node: Run,
+        pool: char,
+        is_forgotten: bool,
     },
     Asked {
         node: Run,
@@ -234,6 +259,8 @@ pub enum Note {
         job: Job,
         ticket: Ticket,
         position: Option<Position>,
+        /// The number on the player's node.
+        seq: Seq,
         repeats: u32,
     },
     Finished {
@@ -254,6 +281,8 @@ pub enum Note {
         repeats: u32,
         is_accepted: bool,
     },
+    /// A handle of a shared receiver is dropped with the job that it has just refused.
+    HandleDied,
     /// Without a `fill`, the server has dropped the reply.
     Replied {
         sub: Sub,
@@ -269,7 +298,7 @@ pub enum Note {
     Closed {
         sub: Sub,
     },
-    /// A `Kept`, which only counts gaps, has ended with some.
+    /// A player that only counts gaps has ended with some.
     Missed {
         sub: Sub,
     },

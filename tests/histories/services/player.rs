@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use mainspring::node::{Delivery, Gap};
 use mainspring::supervise::{Child, Context, Kept, LendError, Loan, Supervisor};
-use mainspring::{Event, Notice, Receiver, Reply, Seq, TryRecvError};
+use mainspring::{Event, Notice, Receiver, Reply, Seq, SharedReceiver, TryRecvError};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -26,7 +27,7 @@ pub struct Player {
 pub trait Task: Send + Sync + 'static {
     /// Returns the job, and the count of its repeats.
     fn attempt(&self) -> (JobId, u32);
-    fn receive(&self, sub: Sub);
+    fn receive(&self, sub: Sub, seq: Seq);
     fn finish(self, sub: Sub, role: Role);
 }
 
@@ -35,10 +36,10 @@ impl Task for Delivery<Parcel> {
         (self.message.job.id, self.repeats)
     }
 
-    fn receive(&self, sub: Sub) {
+    fn receive(&self, sub: Sub, seq: Seq) {
         let (job, ticket) = (self.message.job.clone(), self.message.ticket);
         let position = Some(Position { node: self.node.life(), job: job.id, seq: self.seq });
-        note(Note::Received { sub, job, ticket, position, repeats: self.repeats });
+        note(Note::Received { sub, job, ticket, position, seq, repeats: self.repeats });
     }
 
     fn finish(self, sub: Sub, _: Role) {
@@ -51,9 +52,9 @@ impl Task for (Parcel, Reply<Fill>) {
         (self.0.job.id, 0)
     }
 
-    fn receive(&self, sub: Sub) {
+    fn receive(&self, sub: Sub, seq: Seq) {
         let (job, ticket) = (self.0.job.clone(), self.0.ticket);
-        note(Note::Received { sub, job, ticket, position: None, repeats: 0 });
+        note(Note::Received { sub, job, ticket, position: None, seq, repeats: 0 });
     }
 
     fn finish(self, sub: Sub, role: Role) {
@@ -89,11 +90,70 @@ impl Player {
                     note(Note::Missed { sub });
                 }
             }
+            Style::Batches { max } => self.collect(receiver, max).await,
+            Style::Shared { handles } => {
+                let shared = receiver.into_shared();
+                join_all((0..handles).map(|nth| self.share(&shared, nth == 0))).await;
+                if shared.missed() > 0 {
+                    note(Note::Missed { sub });
+                }
+            }
         }
         note(Note::Closed { sub });
     }
 
-    async fn read(mut self, mut receiver: Receiver<impl Task>) {
+    async fn collect(self, mut receiver: Receiver<impl Task>, max: usize) {
+        let mut batch = Vec::new();
+        while receiver.recv_batch_async(max, &mut batch).await.is_ok() {
+            batch.iter().for_each(|(seq, task)| task.receive(self.sub, *seq));
+            self.work_until(self.next_due(), true).await;
+
+            let (last, attempt) = batch.last().map(|(seq, task)| (*seq, task.attempt())).unwrap();
+            batch.drain(..).for_each(|(seq, task)| self.end(seq, task));
+            if fastrand::bool() {
+                receiver.handled(last);
+                self.give_back_too_late(last, attempt);
+            }
+        }
+        if receiver.missed() > 0 {
+            note(Note::Missed { sub: self.sub });
+        }
+    }
+
+    /// Works with one handle of a shared receiver, and with a new one after its drop.
+    async fn share(&self, shared: &SharedReceiver<impl Task>, can_hang: bool) {
+        let mut handle = shared.clone();
+        while let Ok((seq, task)) = handle.recv_async().await {
+            task.receive(self.sub, seq);
+            self.work_until(self.next_due(), can_hang).await;
+
+            let attempt = task.attempt();
+            if self.refuses() && fastrand::bool() {
+                self.note_refusal(attempt, Refusal::GivenBack);
+                note(Note::HandleDied);
+                handle = shared.clone();
+                continue;
+            }
+
+            self.end(seq, task);
+            if fastrand::bool() {
+                handle.handled(seq);
+                self.give_back_too_late(seq, attempt);
+            }
+        }
+    }
+
+    /// Gives a job back, or finishes it.
+    fn end(&self, seq: Seq, task: impl Task) {
+        let attempt = task.attempt();
+        if self.refuses() && self.try_give_back(seq, attempt) {
+            self.note_refusal(attempt, Refusal::GivenBack);
+        } else {
+            task.finish(self.sub, self.role);
+        }
+    }
+
+    async fn read(self, mut receiver: Receiver<impl Task>) {
         let Self { sub, role, .. } = self;
         let is_server = matches!(role.part, Part::Server { .. });
         let is_stage = role.style == Style::Greedy && !is_server;
@@ -110,7 +170,7 @@ impl Player {
                 biased;
                 event = next_event(&mut receiver, role.style), if receives => match event {
                     Some(Event::Message(seq, task)) => {
-                        task.receive(sub);
+                        task.receive(sub, seq);
                         if held.is_empty() {
                             due = self.next_due();
                         }
@@ -125,11 +185,7 @@ impl Player {
                     let index = if is_server { fastrand::usize(..held.len()) } else { 0 };
                     let (seq, task) = held.remove(index).unwrap();
                     let attempt = task.attempt();
-                    if self.refuses() && self.try_give_back(seq, attempt) {
-                        self.note_refusal(attempt, Refusal::GivenBack);
-                    } else {
-                        task.finish(sub, role);
-                    }
+                    self.end(seq, task);
                     if is_stage {
                         receiver.handled(seq);
                         self.give_back_too_late(seq, attempt);
@@ -152,7 +208,7 @@ impl Player {
         ended.await.ok();
     }
 
-    async fn borrow(mut self, kept: &Kept<impl Task>, cx: &Context) {
+    async fn borrow(self, kept: &Kept<impl Task>, cx: &Context) {
         let mut held = Vec::new();
         let mut due = self.next_due();
         let mut is_open = true;
@@ -164,7 +220,7 @@ impl Player {
                     // The drop of its second loan sets a job aside.
                     Ok(loan) if loan.repeats() > 0 => self.note_refusal(loan.attempt(), Refusal::SetAside),
                     Ok(loan) => {
-                        loan.receive(self.sub);
+                        loan.receive(self.sub, loan.seq());
                         if held.is_empty() {
                             due = self.next_due();
                         }
@@ -229,12 +285,12 @@ impl Player {
         Instant::now() + Duration::from_millis(fastrand::u64(..=self.role.work_ms))
     }
 
-    async fn work_until(&mut self, due: Instant, can_hang: bool) {
+    async fn work_until(&self, due: Instant, can_hang: bool) {
         if due > Instant::now() {
             // Simulated time: this is the player's work, not a wait for an event.
             sleep_until(due).await;
         }
-        self.is_stalled.wait_for(|is_stalled| !(can_hang && *is_stalled)).await.unwrap();
+        self.is_stalled.clone().wait_for(|is_stalled| !(can_hang && *is_stalled)).await.unwrap();
     }
 }
 

@@ -42,13 +42,18 @@ const PLANNED: &[(Kind, u8, usize)] = &[
     (Script::hang, 80, 3),
     (Script::restart_pool, 50, 2),
     (Script::crowd, 40, 1),
+    (Script::retire_pool, 50, 2),
+    (Script::forget, 30, 2),
+    (Script::start_and_send, 40, 1),
 ];
 
 const UNPLANNED: &[(Kind, u8, usize)] = &[
     (|script, node| Some(Step::Act { node, act: Act::Drop { sub: script.sub(node)? } }), 60, 3),
     (Script::lose_busy, 70, 2),
+    (Script::drop_hung, 50, 2),
     (|script, node| script.base.leave(node), 30, 1),
     (|_, node| Some(Step::DropNode { node }), 25, 1),
+    (|script, node| script.base.abort(node), 20, 1),
     (|_, node| Some(Step::Kill { node }), 40, 1),
     (|script, node| script.base.fault(Fault::Pause { node }), 20, 2),
     (Script::suspend, 20, 2),
@@ -236,13 +241,15 @@ impl Script {
         let kept = Style::Kept { loans: self.base.pick([1, 3, 3]) };
         // Less than the quiet time after which a cluster counts as settled.
         let polling = Style::Polling { ms: self.base.pick([30, 150, 350]) };
+        let batches = Style::Batches { max: self.base.pick([2, 10]) };
+        let shared = Style::Shared { handles: self.base.pick([2, 4]) };
         Role {
             part,
             id: self.base.rng.choice(ids).filter(|_| self.base.rng.u8(..5) > 0),
             prefetch: self.base.pick([1, 1, 2, 5, 64]),
             style: match part {
                 Part::Subscriber(_) => self.base.pick([Style::Plain, Style::Greedy]),
-                _ => self.base.pick([Style::Plain, Style::Greedy, kept, polling]),
+                _ => self.base.pick([Style::Plain, Style::Greedy, kept, polling, batches, shared]),
             },
             work_ms: self.base.pick([0, 2, 10, 40]),
             refused_percent: if may_refuse { self.base.pick([0, 0, 20, 20, 100]) } else { 0 },
@@ -336,8 +343,33 @@ impl Script {
         self.send(sender)
     }
 
-    /// Drains all workers of a pool. Nodes send while the pool has none, and then one worker returns.
-    fn restart_pool(&mut self, node: Run) -> Option<Step> {
+    fn start_and_send(&mut self, _: Run) -> Option<Step> {
+        let start @ Step::Start { node, .. } = self.base.start()? else { return None };
+        self.base.world.take(start);
+        self.send(node)
+    }
+
+    fn forget(&mut self, node: Run) -> Option<Step> {
+        let pool = self.base.pick(self.pools.iter().copied());
+        self.act(node, Act::Forget { pool })
+    }
+
+    /// Drains all workers of a pool. Nodes send after its linger, and may forget it.
+    fn retire_pool(&mut self, node: Run) -> Option<Step> {
+        self.drain_pool(node)?;
+        self.base.world.take(Step::Wait { ms: self.base.rng.u64(1..1000) });
+        for _ in 0..3 {
+            self.take(Self::send);
+            self.base.wait();
+            if self.base.rng.u8(..3) == 0 {
+                self.take(Self::forget);
+            }
+        }
+        None
+    }
+
+    /// Drains a worker and all others of its pool. Returns its role.
+    fn drain_pool(&mut self, node: Run) -> Option<Role> {
         let sub = self.sub(node)?;
         let role = self.base.world.programs[&node].endpoints.as_ref()?.players[&sub].role;
         matches!(role.part, Part::Worker { .. }).then_some(())?;
@@ -353,7 +385,12 @@ impl Script {
                 self.base.world.take(Step::Act { node, act: Act::Drain { sub } });
             }
         }
+        Some(role)
+    }
 
+    /// Drains all workers of a pool. Nodes send while the pool has none, and then one worker returns.
+    fn restart_pool(&mut self, node: Run) -> Option<Step> {
+        let role = self.drain_pool(node)?;
         self.base.world.take(Step::Wait { ms: self.base.rng.u64(50..300) });
         for _ in 0..3 {
             self.take(|script, node| {
@@ -382,6 +419,15 @@ impl Script {
             });
         }
         None
+    }
+
+    /// Drops a player that hangs in its work.
+    fn drop_hung(&mut self, node: Run) -> Option<Step> {
+        let sub = self.sub(node)?;
+        self.base.world.take(Step::Fault { fault: Fault::Stall { sub }, ms: 100 });
+        self.take(Self::send);
+        self.base.world.take(Step::Wait { ms: 50 });
+        self.act(node, Act::Drop { sub })
     }
 
     /// Stops a player, and sends at once.

@@ -5,10 +5,11 @@
 use mainspring::node::{Slow, Undeliverable};
 
 use super::record::{Message, Player, Receipt, Record, Report, Seen};
-use super::{Verdict, failures, outboxes};
+use super::{Verdict, absences, failures, outboxes};
 use crate::check::facts::NEVER;
+use crate::check::start_up::{self, START_UP_MS};
 use crate::log::{Answer, Entry, Line};
-use crate::services::{Note, Part, Refusal, Start, Team};
+use crate::services::{Note, Part, Refusal, Route, Start, Team};
 use crate::step::{Call, Run};
 use crate::world::TICK_MS_MAX;
 
@@ -19,9 +20,10 @@ pub fn check(record: &Record<'_>) -> Vec<Verdict> {
         verdicts.extend(message.reports.iter().map(|report| reason(record, message, report)));
     }
     verdicts.extend(record.players.values().map(|player| end(record, player)));
+    verdicts.extend(record.policies.keys().map(|node| flush_results(record, *node)));
     for (line, note) in record.notes {
         match *note {
-            Note::Flushed { node, called } => verdicts.push(flush(record, node, called, *line)),
+            Note::Flushed { node, called, .. } => verdicts.push(flush(record, node, called, *line)),
             Note::Drained { sub, is_whole } => {
                 verdicts.push(drain(record, &record.players[&sub], is_whole, *line));
             }
@@ -49,11 +51,20 @@ fn open_count(record: &Record<'_>, message: &Message<'_>, before: Line) -> usize
         );
     }
 
+    // The publisher of a new node waits for the players that ran before it.
+    let is_awaited = |player: &Player<'_>| {
+        record.policies[&node].route == Route::Publisher
+            && player.began < record.facts.nodes[&node].started
+            && line < record.ending(player)
+            && !record.facts.has_fault(line, line)
+    };
+    let is_reached = |it: &Player<'_>| is_awaited(it) || record.is_steady(it, node, line, line);
     let mut owed = 0_usize;
     let mut settled = 0;
     for pool in record.pools() {
         let is_due = record.receipts(message, pool).next().is_some()
-            || record.team(Some(pool)).any(|it| record.is_steady(it, node, line, line));
+            || record.team(Some(pool)).any(is_reached)
+            || absences::is_known(record, pool, node, line);
         if record.receipts(message, pool).any(|it| it.finished < before) {
             settled += 1;
         } else if is_due {
@@ -66,7 +77,7 @@ fn open_count(record: &Record<'_>, message: &Message<'_>, before: Line) -> usize
         // A subscriber of the publisher's own node has no account. The checks of the feeds cover it.
         if player.node == node || receipt.is_some_and(|it| it.finished < before) {
             settled += 1;
-        } else if is_live || record.is_steady(player, node, line, line) {
+        } else if is_live || is_reached(player) {
             owed += 1;
         }
     }
@@ -100,6 +111,7 @@ fn exactness(record: &Record<'_>, message: &Message<'_>) -> Verdict {
     let subscribers = record.team(None).filter(|it| is_around(it) && !has_surely_finished(it));
     let pools = record.pools().into_iter().filter(|&pool| {
         record.may_have_got(pool, message, last.line)
+            && message.reports.iter().all(|it| absences::missed_by(it) != Some(pool))
             && !record.team(Some(pool)).any(has_surely_finished)
     });
     // A late subscriber that was declared dead goes on after its last number, so it can get a retained message again.
@@ -113,6 +125,8 @@ fn exactness(record: &Record<'_>, message: &Message<'_>) -> Verdict {
     if record.sends_to_one(node) {
         most = most.min(usize::from(!record.players.values().any(has_surely_finished)));
     }
+    // These reports name their pools, and `absences` counts them.
+    most += message.reports.iter().filter_map(absences::missed_by).count();
     demand!(
         message.reports.len() <= most,
         "exact reports",
@@ -134,6 +148,7 @@ fn reason(record: &Record<'_>, message: &Message<'_>, report: &Report<'_>) -> Ve
             let ending = record.ending(it).min(report.line);
             record.is_steady(it, node, line, ending - 1)
                 && !record.facts.has_fault(line, report.line)
+                && absences::remembered_since(record, pool, node, report.line + 1) < line
                 && record.ms(ending, report.line) + TICK_MS_MAX < policy.linger_ms
         };
         let lasts =
@@ -146,6 +161,8 @@ fn reason(record: &Record<'_>, message: &Message<'_>, report: &Report<'_>) -> Ve
                 || record.facts.may_break([node, node], line, report.line))
     };
     let has_cause = match report.reason {
+        Undeliverable::NoWorker { .. } => absences::missed_by(report)
+            .is_some_and(|pool| absences::may_miss(record, pool, message, report.line)),
         Undeliverable::Skipped => policy.slow != Slow::Wait,
         Undeliverable::Ended(_) => {
             record.team(None).any(|it| it.node == report.to && may_lose(it))
@@ -215,6 +232,31 @@ fn flush(record: &Record<'_>, node: Run, called: Line, returned: Line) -> Verdic
     Ok(())
 }
 
+/// A flush counts the reports since the last flush that has returned before its call.
+fn flush_results(record: &Record<'_>, node: Run) -> Verdict {
+    let own = || record.published.values().filter(|it| it.node == node).flat_map(|it| &it.reports);
+    // Where each flush has returned, and how many reports the topic had by then.
+    let mut totals: Vec<(Line, u64)> = Vec::new();
+    for &(line, ref note) in record.notes {
+        let Note::Flushed { node: at, called, undelivered } = *note else { continue };
+        if at != node {
+            continue;
+        }
+
+        let before = totals.iter().rfind(|(it, _)| *it < called).map_or(0, |(_, total)| *total);
+        // A task notes the reports, so they may come later in the same instant.
+        let least = own().filter(|it| it.line < line).count() as u64;
+        let most = own().filter(|it| record.ms(line, it.line) == 0).count() as u64;
+        demand!(
+            (least..=most).contains(&(before + undelivered)),
+            "result of a flush",
+            "line {line}: it counts {undelivered}, earlier ones {before}, and there are {least} reports"
+        );
+        totals.push((line, before + undelivered));
+    }
+    Ok(())
+}
+
 fn drain(record: &Record<'_>, player: &Player<'_>, is_whole: bool, line: Line) -> Verdict {
     let Player { sub, node, drained, .. } = *player;
     let messages = || record.published.values().chain(record.asked.values());
@@ -276,7 +318,15 @@ fn leave(record: &Record<'_>, node: Run, is_whole: bool, line: Line) -> Verdict 
             || has_set_aside(record, player, ending.min(player.drained))
             || sights.any(|it| matches!(it.what, Seen::Gap(_)))
     };
+    let started = record.facts.nodes[&node].started;
+    let may_be_early = |it: &Message<'_>| {
+        record.policies[&node].route == Route::Publisher
+            && record.ms(started, it.line) + TICK_MS_MAX >= START_UP_MS
+            && it.line < record.facts.settled_after(started)
+            && start_up::is_disturbed(&record.facts, node, it.line)
+    };
     let has_cause = lost.is_some()
+        || own().any(may_be_early)
         || is_unheard
         || has_failed
         || record.facts.nodes.keys().any(may_break)

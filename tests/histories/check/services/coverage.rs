@@ -15,8 +15,8 @@ use crate::step::Step;
 
 /// Each subject with its kinds.
 pub const REQUIRED: &[(&str, &str)] = &[
-    ("step", "Start Noise DropNode Kill Settle"),
-    ("act", "Join Drop Drain Publish Ask Flush"),
+    ("step", "Start Noise DropNode Abort Kill Settle"),
+    ("act", "Join Drop Drain Publish Ask Flush Forget"),
     ("fault", "Cut Move Pause Suspend Loss Stall"),
     ("answer", "local remote"),
     ("error", "NoServer Busy Left Undeliverable Lost Unanswered BadAnswer"),
@@ -27,6 +27,11 @@ pub const REQUIRED: &[(&str, &str)] = &[
     ("key", "handed-over awaited moved-at-limit"),
     ("Server", "Plain Polling Greedy Kept hung passed-hung-job"),
     ("Worker", "Plain Polling Greedy Kept hung passed-hung-job overdue throttled"),
+    ("Server", "Batches Shared"),
+    ("Worker", "Batches Shared beyond-prefetch"),
+    ("dies", "Batches Shared handle"),
+    ("forget_pool", "true false"),
+    ("flush", "Ok Err"),
     ("Server recall", "busy draining key"),
     ("Worker recall", "busy draining key"),
     ("Server wait", "moved moved-twice behind-other-node for-poll"),
@@ -38,7 +43,7 @@ pub const REQUIRED: &[(&str, &str)] = &[
     ("give_back", "true false"),
     ("route", "Broadcaster Publisher OutboxToAll OutboxToOne"),
     ("outbox", "key-to-pool turn-to-pool to-subscriber past-lingering-pool"),
-    ("undelivered", "GivenBack SetAside TimedOut"),
+    ("undelivered", "GivenBack SetAside TimedOut NoWorker"),
     ("undelivered", "Skipped Dropped Left Down TooLarge NotEncodable NotDecodable"),
     ("local gap", "Skipped TooOld"),
     ("remote gap", "Skipped TooOld Removed Down"),
@@ -60,6 +65,12 @@ pub fn seen(log: &Log) -> BTreeSet<String> {
             Entry::Step(Step::Fault { fault, .. }) => seen.add("fault", &variant(fault)),
             Entry::Step(step) => seen.add("step", &variant(step)),
             Entry::Note(Note::Drained { is_whole, .. }) => seen.add("drained", &variant(is_whole)),
+            Entry::Note(Note::HandleDied) => seen.add("dies", "handle"),
+            Entry::Note(Note::Forgot { is_forgotten, .. }) => {
+                seen.add("forget_pool", &variant(is_forgotten));
+            }
+            Entry::Note(Note::Flushed { undelivered: 0, .. }) => seen.add("flush", "Ok"),
+            Entry::Note(Note::Flushed { .. }) => seen.add("flush", "Err"),
             Entry::Note(Note::GiveBack { is_accepted, .. }) => {
                 seen.add("give_back", &variant(is_accepted));
             }
@@ -159,8 +170,11 @@ impl Situations {
             self.hangs(record, player);
             self.recalls(record, player);
             self.waits(record, player);
-            let is_full = teams::most_held(record, player).0 == player.role.prefetch;
-            self.add_if(is_full && player.role.prefetch > 1, &part, "at-prefetch");
+            let (held, _) = teams::most_held(record, player);
+            self.add_if(held == player.role.prefetch && held > 1, &part, "at-prefetch");
+            self.add_if(held > player.role.prefetch, &part, "beyond-prefetch");
+            let dies = record.visits(player).any(|(_, it)| player.dropped < it.ended());
+            self.add_if(dies, "dies", &variant(&player.role.style));
             for sight in &player.sights {
                 match sight.what {
                     Seen::Job(_) => self.add(&part, place(sight.from == player.node)),

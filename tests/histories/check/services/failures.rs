@@ -98,7 +98,14 @@ pub fn is_final(
 
     match reason {
         Undeliverable::GivenBack => {
-            receipts.any(|it| has_refused(it, Refusal::GivenBack) && it.repeats == redeliver)
+            // The drop of a shared worker drops its handles first.
+            let is_abandoned = |it: &Receipt<'_>| {
+                let worker = &record.players[&it.sub];
+                worker.role.is_shared_worker() && worker.dropped < end.min(it.ended())
+            };
+            receipts.any(|it| {
+                (has_refused(it, Refusal::GivenBack) || is_abandoned(it)) && it.repeats == redeliver
+            })
         }
         Undeliverable::SetAside => receipts.any(|it| {
             has_refused(it, Refusal::SetAside)

@@ -6,9 +6,10 @@
 use mainspring::node::{Gap, Slow, Undeliverable};
 
 use super::Verdict;
-use super::record::{Message, Player, Record, Seen};
+use super::record::{DELAY_MS, Message, Player, Record, Seen};
+use crate::check::start_up::{self, START_UP_MS};
 use crate::log::{Entry, Line};
-use crate::services::{Note, Part, Start};
+use crate::services::{Note, Part, Route, Start};
 use crate::step::{Run, Step};
 
 /// The longest wait of a send on a feed. The longer stalls and cuts of the histories last 2.5 s or more.
@@ -47,8 +48,16 @@ fn not_blocked(record: &Record<'_>, node: Run, ms: u64, line: Line) -> Verdict {
         let is_pause = matches!(entry, Entry::Step(Step::Fault { fault, .. }) if fault.stops(node));
         is_pause && window.contains(&line)
     });
+    // The publisher of a new node waits for a silent member.
+    let age_ms = record.ms(record.facts.nodes[&node].started, line);
+    let is_starting = record.policies[&node].route == Route::Publisher
+        && age_ms <= START_UP_MS + DELAY_MS
+        && start_up::is_disturbed(&record.facts, node, line);
     demand!(
-        ms <= BLOCKED_MS_MAX || record.policies[&node].slow == Slow::Wait || is_paused,
+        ms <= BLOCKED_MS_MAX
+            || is_starting
+            || record.policies[&node].slow == Slow::Wait
+            || is_paused,
         "a feed is not blocked",
         "line {line}: a send of node {node} has waited for {ms} ms"
     );

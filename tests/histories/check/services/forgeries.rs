@@ -14,7 +14,7 @@ use crate::services::{
     Act, Batch, Note, Outcome, Part, Policy, Refusal, Role, Route, Start, Style,
 };
 use crate::step::{Fault, Step, Sub};
-use crate::written::{record, take};
+use crate::written::{record, start, take};
 
 type Notes = Vec<(Line, Note)>;
 /// A promise, and a change of the notes that breaks it.
@@ -395,6 +395,182 @@ fn forged_refusals_are_found() {
                 let call = find!(notes, Note::GiveBack { .. });
                 notes[call].0 = notes.last().unwrap().0;
             }),
+        ],
+    );
+}
+
+#[test]
+fn forged_batches_and_shared_workers_are_found() {
+    let collecting = Role { style: Style::Batches { max: 10 }, prefetch: 4, ..WORKER };
+    let shared = Role { style: Style::Shared { handles: 4 }, prefetch: 1, work_ms: 40, ..WORKER };
+    let log = record(|world| {
+        begin(world, Policy { linger_ms: 400, ..POLICY });
+        take(world, [join_as(2, 1, collecting), Step::Settle, stall(1)]);
+        take(world, [act(Act::Publish(batch(4, 0))), Step::Wait { ms: 100 }]);
+        take(world, [Step::Act { node: 2, act: Act::Drop { sub: 1 } }, join_as(2, 2, shared)]);
+        take(world, [Step::Settle, stall(2), act(Act::Publish(batch(30, 1)))]);
+        take(world, [Step::Wait { ms: 3000 }, Step::Settle]);
+        take(world, [Step::Act { node: 2, act: Act::Drain { sub: 2 } }]);
+        take(world, [join_as(2, 3, Role { refused_percent: 100, ..shared }), Step::Settle]);
+        take(world, [act(Act::Publish(batch(10, 0))), Step::Wait { ms: 3000 }]);
+    });
+    expose(
+        &log,
+        &[
+            // The drop of a worker finishes its batch.
+            ("finished or reported", |notes| {
+                conceal(notes, find!(notes, Note::Received { sub: 2, repeats: 1, .. }));
+            }),
+            // The drop of a handle finishes its job, or costs a job that is finished.
+            ("finished or reported", |notes| {
+                notes.retain(|(_, it)| !matches!(it, Note::Undelivered { .. }));
+            }),
+            ("no needless repeat", |notes| {
+                let died = find!(notes, Note::HandleDied) - 1;
+                let Note::Refused { sub, job, repeats, .. } = notes[died].1 else {
+                    unreachable!("the handle has refused its job")
+                };
+                notes[died].1 = Note::Finished { sub, job, repeats };
+            }),
+            // The job that hangs uses up the prefetch.
+            ("no idle worker", wait_for_hung_job),
+            // The publisher sends all jobs at once.
+            ("prefetch", |notes| {
+                let first = notes[find!(notes, Note::Published { key: Some(_), .. })].0;
+                let sends = notes
+                    .iter_mut()
+                    .filter(|(at, it)| first < *at && matches!(it, Note::Sent { .. }));
+                sends.zip(first..).take(3).for_each(|((line, _), earlier)| *line = earlier);
+            }),
+            ("order of a key", |notes| {
+                let mut receipts = notes.iter_mut().rev().filter_map(|(_, note)| match note {
+                    Note::Received { sub: 2, seq, .. } => Some(seq),
+                    _ => None,
+                });
+                std::mem::swap(receipts.next().unwrap(), receipts.next().unwrap());
+            }),
+        ],
+    );
+}
+
+/// Lets the last job of sub 2 begin only after its hung one, which it finishes last. No job has a key.
+fn wait_for_hung_job(notes: &mut Notes) {
+    for (_, note) in notes.iter_mut() {
+        if let Note::Published { key, .. } = note {
+            *key = None;
+        }
+    }
+    let hung = notes.iter().rfind(|(_, it)| matches!(it, Note::Finished { sub: 2, .. })).unwrap().0;
+    let last =
+        notes.iter().rposition(|(_, it)| matches!(it, Note::Received { sub: 2, .. })).unwrap();
+    let late = (hung, notes[last].1.clone());
+    conceal(notes, last);
+    notes.push(late);
+}
+
+fn missed_by_x() -> Undeliverable {
+    Undeliverable::NoWorker { pool: "x".to_owned() }
+}
+
+/// Reports that the pool has missed the job with this index, at once.
+fn report_missed(notes: &mut Notes, nth: usize) {
+    let mut published = notes.iter().filter_map(|(line, note)| match note {
+        Note::Published { job, .. } => Some((*line, job.id)),
+        _ => None,
+    });
+    let (line, job) = published.nth(nth).unwrap();
+    notes.push((line + 1, Note::Undelivered { job, to: 2, reason: missed_by_x() }));
+}
+
+#[test]
+fn forged_absences_and_flushes_are_found() {
+    let publish = [act(Act::Publish(batch(1, 0))), Step::Settle];
+    let forget = act(Act::Forget { pool: 'x' });
+    let log = record(|world| {
+        begin(world, Policy { route: Route::Broadcaster, linger_ms: 400, ..POLICY });
+        take(world, [join_as(2, 1, WORKER), Step::Settle, forget]);
+        take(world, publish);
+        take(world, [Step::Act { node: 2, act: Act::Drain { sub: 1 } }, Step::Wait { ms: 50 }]);
+        // One job each while the pool lingers, while it is absent, and when it is forgotten.
+        take(world, publish);
+        take(world, [Step::Wait { ms: 500 }]);
+        take(world, publish);
+        take(world, [act(Act::Flush), Step::Settle, act(Act::Flush), Step::Settle, forget]);
+        take(world, publish);
+    });
+    expose(
+        &log,
+        &[
+            // The pool leaves the group after its linger.
+            ("finished or reported", |notes| {
+                notes.retain(|(_, it)| !matches!(it, Note::Undelivered { reason, .. } if *reason == missed_by_x()));
+                for (_, note) in notes {
+                    if let Note::Published { members, .. } = note {
+                        *members = 0;
+                    }
+                }
+            }),
+            ("missed once", |notes| report_missed(notes, 0)),
+            ("missed once", |notes| report_missed(notes, 2)),
+            ("no needless loss", |notes| report_missed(notes, 0)),
+            ("no needless loss", |notes| report_missed(notes, 3)),
+            ("no needless loss", |notes| {
+                change!(notes, Note::Undelivered { reason, .. } => *reason = missed_by_x());
+            }),
+            ("no needless loss", |notes| {
+                change!(notes, Note::Undelivered { reason, .. } if *reason == missed_by_x() => {
+                    *reason = Undeliverable::Ended(Ended::Dropped);
+                });
+            }),
+            ("forget_pool", |notes| {
+                change!(notes, Note::Forgot { is_forgotten, .. } => *is_forgotten = true);
+            }),
+            ("forget_pool", |notes| {
+                change!(notes, Note::Forgot { is_forgotten: it @ true, .. } => *it = false);
+            }),
+            ("forgotten with an event", |notes| {
+                notes.remove(find!(notes, Note::Forgot { is_forgotten: true, .. }));
+            }),
+            ("forgotten with an event", |notes| {
+                repeat(notes, find!(notes, Note::Forgot { is_forgotten: true, .. }));
+            }),
+            ("result of a flush", |notes| {
+                change!(notes, Note::Flushed { undelivered: it @ 2, .. } => *it = 0);
+            }),
+            ("result of a flush", |notes| {
+                change!(notes, Note::Flushed { undelivered: it @ 0, .. } => *it = 2);
+            }),
+        ],
+    );
+}
+
+#[test]
+fn a_forged_start_is_found() {
+    let log = record(|world| {
+        begin(world, POLICY);
+        take(
+            world,
+            [
+                join_as(1, 1, WORKER),
+                join(2, 2, Part::Subscriber(Start::Now)),
+                Step::Settle,
+                start(3),
+            ],
+        );
+        take(
+            world,
+            [Act::Open(POLICY), Act::Publish(batch(1, 0))].map(|act| Step::Act { node: 3, act }),
+        );
+    });
+    fn miss(notes: &mut Notes, player: Sub) {
+        conceal(notes, find!(notes, Note::Received { sub, .. } if *sub == player));
+        change!(notes, Note::Published { members, .. } => *members = 1);
+    }
+    expose(
+        &log,
+        &[
+            ("finished or reported", |notes| miss(notes, 1)),
+            ("finished or reported", |notes| miss(notes, 2)),
         ],
     );
 }

@@ -6,6 +6,7 @@
 //! | `account` | each published message is finished or reported; `flush`, `drain` and `leave` agree |
 //! | `teams` | what workers and servers have in common: prefetch, and keys that follow the ids |
 //! | `pools` | repeats, and the order of a key |
+//! | `absences` | a known pool without a worker reports what it misses, until it is forgotten |
 //! | `failures` | jobs that a worker gives back, sets aside, or runs beyond their time limit |
 //! | `recalls` | no job waits beside a free worker, or at a draining one |
 //! | `sends` | a job is sent only a few times before it begins |
@@ -17,6 +18,7 @@
 //! | `written` | histories with fixed steps |
 //! | `forgeries` | each check fails on a log with a mistake |
 
+mod absences;
 mod account;
 mod coverage;
 mod failures;
@@ -62,6 +64,7 @@ fn judge(log: &Log, notes: &[(Line, Note)]) -> Vec<Violation> {
         account::check,
         teams::check,
         pools::check,
+        absences::check,
         failures::check,
         recalls::check,
         sends::check,

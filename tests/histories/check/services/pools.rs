@@ -13,7 +13,7 @@ pub fn check(record: &Record<'_>) -> Vec<Verdict> {
     let mut verdicts = Vec::new();
     for pool in record.pools() {
         verdicts.extend(record.published.values().map(|message| repeats(record, pool, message)));
-        verdicts.extend(successions(record, pool).into_iter().map(order));
+        verdicts.extend(successions(record, pool).into_iter().map(|pair| order(record, pair)));
         verdicts.push(one_worker(record, pool));
     }
     verdicts
@@ -87,9 +87,11 @@ pub fn successions<'a>(record: &'a Record<'a>, pool: Team) -> Vec<[Visit<'a>; 2]
 }
 
 /// The jobs of a key begin in their order. Only a repeat can come after a later job.
-fn order([(first, before), (second, after)]: [Visit<'_>; 2]) -> Verdict {
+fn order(record: &Record<'_>, [(first, before), (second, after)]: [Visit<'_>; 2]) -> Verdict {
+    // The handles of a shared worker wake in any order, but their numbers have that of the hand-out.
+    let is_shared = before.sub == after.sub && record.players[&after.sub].role.is_shared_worker();
     demand!(
-        before.line < after.line,
+        if is_shared { before.seq < after.seq } else { before.line < after.line },
         "order of a key",
         "line {}: job {:?} comes before job {:?}",
         after.line,

@@ -170,7 +170,7 @@ impl Idle<'_> {
             || failures::never_refuses(record, worker, message.node)
                 && !record.may_hang(worker, message.node, from, to);
         has_claim
-            && held().count() < worker.role.prefetch
+            && (held().count() < worker.role.prefetch || worker.role.is_shared_worker())
             && (is_new || held().all(|(_, it)| it.repeats == 0))
     }
 

@@ -30,6 +30,8 @@ pub struct Record<'a> {
     pub published: BTreeMap<JobId, Message<'a>>,
     pub asked: BTreeMap<JobId, Message<'a>>,
     pub stays: Stays,
+    /// Where a node has forgotten a pool.
+    pub forgotten: BTreeMap<(Run, Team), Vec<Line>>,
     /// For a worker and a node with a time limit: where the worker was busy for about that long, or longer.
     long_spans: BTreeMap<(Sub, Run), Vec<Range<Line>>>,
 }
@@ -79,6 +81,8 @@ pub struct Receipt<'a> {
     pub line: Line,
     pub sub: Sub,
     pub ticket: Ticket,
+    /// The number on the player's node.
+    pub seq: Seq,
     pub repeats: u32,
     /// Where the job was finished, or the reply was sent or dropped.
     pub finished: Line,
@@ -144,6 +148,7 @@ impl<'a> Record<'a> {
             published: BTreeMap::new(),
             asked: BTreeMap::new(),
             stays: Stays::new(),
+            forgotten: BTreeMap::new(),
             long_spans: BTreeMap::new(),
         };
         for (line, entry) in log.entries() {
@@ -214,7 +219,7 @@ impl<'a> Record<'a> {
                 self.asked.insert(job.id, Message::new(line, node, job, key));
             }
             Note::Numbered(it) => self.find(line, it.job)?.number(line, it.node, it.seq)?,
-            Note::Received { sub, ref job, ticket, position, repeats } => {
+            Note::Received { sub, ref job, ticket, position, seq, repeats } => {
                 let message = self.find(line, job.id)?;
                 demand!(message.job == job, "equal values", "line {line}: job {job:?} differs");
                 if let Some(it) = position {
@@ -224,6 +229,7 @@ impl<'a> Record<'a> {
                     line,
                     sub,
                     ticket,
+                    seq,
                     repeats,
                     finished: NEVER,
                     refused: None,
@@ -254,12 +260,17 @@ impl<'a> Record<'a> {
                 let sight = Sight { line, from: gap.node.life(), what: Seen::Gap(gap) };
                 self.player(sub).sights.push(sight);
             }
+            Note::Forgot { node, pool, is_forgotten: true } => {
+                self.forgotten.entry((node, Team::Pool(pool))).or_default().push(line);
+            }
             Note::Missed { sub } => self.player(sub).has_missed = true,
             Note::Closed { sub } => self.player(sub).closed = line,
             Note::Blocked { .. }
             | Note::Sent { .. }
             | Note::GiveBack { .. }
+            | Note::HandleDied
             | Note::Flushed { .. }
+            | Note::Forgot { .. }
             | Note::Drained { .. } => {}
         }
         Ok(())

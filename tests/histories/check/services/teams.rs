@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Verdict;
 use super::record::{Message, Player, Receipt, Record, Seen};
+use super::{Verdict, sends};
 use crate::log::Line;
 use crate::services::{Key, Outcome, Team};
 use crate::step::{Run, Sub};
@@ -67,8 +67,24 @@ pub fn most_held(record: &Record<'_>, player: &Player<'_>) -> (usize, Line) {
     most
 }
 
+/// Returns the most jobs that one link has sent to a worker before they began there, and where.
+fn most_waiting(record: &Record<'_>, worker: &Player<'_>) -> (usize, Line) {
+    let mut stays: Vec<_> =
+        record.visits(worker).filter_map(|it| sends::stays(record, it).last()).collect();
+    // The log has one send for a job that is repeated over the same link in the same instant.
+    stays.sort_by_key(|it| it.lines.start);
+    stays.dedup_by_key(|it| it.lines.start);
+    let waiting = stays.iter().map(|stay| {
+        let line = stay.lines.start;
+        (stays.iter().filter(|it| it.link == stay.link && it.lines.contains(&line)).count(), line)
+    });
+    waiting.max().unwrap_or_default()
+}
+
+/// The jobs that a shared worker runs do not count.
 fn prefetch(record: &Record<'_>, player: &Player<'_>) -> Verdict {
-    let (held, line) = most_held(record, player);
+    let count = if player.role.is_shared_worker() { most_waiting } else { most_held };
+    let (held, line) = count(record, player);
     demand!(
         held <= player.role.prefetch,
         "prefetch",

@@ -1,9 +1,10 @@
 //! Histories of pools that are written out, since seeds seldom choose their steps.
 
-use mainspring::node::Slow;
+use mainspring::node::{Slow, Undeliverable};
 
 use super::violations;
-use crate::log::{Entry, Log};
+use crate::coverage;
+use crate::log::{self, Entry, Log};
 use crate::message::Flaw;
 use crate::services::{Act, Batch, Note, Part, Policy, Role, Route, Style};
 use crate::step::{AMPLE_MS, Call, Fault, Run, Settings, Step, Sub};
@@ -245,4 +246,64 @@ fn a_job_that_is_finished_while_its_publisher_is_paused_does_not_time_out() {
     for redeliver in [0, 1] {
         play(|world| finish_in_pause(world, redeliver));
     }
+}
+
+/// The pool is full, so most jobs are still in its lanes when it gives up.
+#[test]
+fn a_job_that_was_sent_before_the_end_of_the_linger_is_not_missed() {
+    for route in [Route::Publisher, Route::OutboxToOne] {
+        let log = play(|world| {
+            begin(world, Policy { route, linger_ms: 400, ..POLICY });
+            take(
+                world,
+                [join_as(2, 1, WORKER), Step::Settle, stall(1), act(Act::Publish(batch(14, 0)))],
+            );
+            take(world, [Step::Wait { ms: 100 }, Step::Act { node: 2, act: Act::Drop { sub: 1 } }]);
+        });
+        let is_ended = |(_, entry): &(_, &Entry)| {
+            matches!(entry, Entry::Note(Note::Undelivered { reason: Undeliverable::Ended(_), .. }))
+        };
+        assert_eq!(log.entries().filter(is_ended).count(), 14, "{log}");
+    }
+}
+
+/// The cut ends the connection, but not the subscription. Only the new stream can tell that a job runs.
+#[test]
+fn a_shared_worker_gets_jobs_beside_its_hung_one_after_a_reconnect() {
+    let shared = Role { style: Style::Shared { handles: 2 }, prefetch: 1, ..WORKER };
+    let log = play(|world| {
+        for nth in [1, 2] {
+            let (node, settings) =
+                (nth.into(), Settings { idle_timeout_ms: 1000, ..settings(nth) });
+            take(
+                world,
+                [Step::Start { node, settings }, Step::Act { node, act: Act::Open(POLICY) }],
+            );
+        }
+        let hang = Step::Fault { fault: Fault::Stall { sub: 1 }, ms: 60_000 };
+        let cut = Fault::Cut { node: 2, other: Some(1), both_ways: false };
+        take(
+            world,
+            [join_as(2, 1, shared), Step::Settle, hang, Step::Fault { fault: cut, ms: 2000 }],
+        );
+        take(world, [act(Act::Publish(batch(10, 0))), Step::Wait { ms: 20_000 }]);
+        let finished =
+            log::select(|it| matches!(it, Entry::Note(Note::Finished { .. })).then_some(()));
+        assert_eq!(finished.len(), 9);
+    });
+    assert!(coverage::seen(&log).contains("event Disconnected"), "{log}");
+}
+
+/// The shared worker has lost jobs by a recall. It is idle all the same, so it gets those of the other one.
+#[test]
+fn a_shared_worker_is_idle_after_a_recall() {
+    let shared = Role { style: Style::Shared { handles: 1 }, ..WORKER };
+    play(|world| {
+        begin(world, POLICY);
+        take(world, [join_as(1, 1, shared), join_as(2, 2, WORKER)]);
+        for hung in [1, 2] {
+            take(world, [Step::Settle, stall(hung), act(Act::Publish(batch(8, 0)))]);
+            take(world, [Step::Wait { ms: 3000 }]);
+        }
+    });
 }
