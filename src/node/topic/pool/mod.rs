@@ -98,7 +98,9 @@ struct State {
     lingering: Option<Period>,
     /// Set while the pool has no worker after that time. Its drop ends the timer that would forget the pool.
     absence: Option<oneshot::Sender<()>>,
-    /// The absent pool has given up all jobs that were sent before its absence.
+    /// The absent pool has had all jobs that were sent before its absence.
+    has_earlier_jobs: bool,
+    /// It has also given them up, so it misses each further job.
     misses_jobs: bool,
     /// The node leaves, or the engine is closed.
     is_closed: bool,
@@ -178,6 +180,7 @@ impl Pool {
         self.change(|state| {
             state.stop_lingering();
             state.absence = None;
+            state.has_earlier_jobs = false;
             state.misses_jobs = false;
             let duty = state.aborted.map_or(Duty::Active, Duty::Ended);
             state.schedule.join(Worker::new(id, profile, duty));
@@ -232,10 +235,15 @@ impl Pool {
         Some(ended)
     }
 
-    /// All further jobs of an absent pool were sent during its absence.
-    pub(super) fn begin_missing_jobs(&self) {
+    /// An absent pool has had all jobs that were sent before. It misses those that follow its present orphans.
+    pub(super) fn note_earlier_jobs(&self) {
         let mut state = self.state.lock();
-        state.misses_jobs = state.absence.is_some();
+        state.has_earlier_jobs = state.absence.is_some();
+    }
+
+    pub(super) fn has_empty_lanes(&self) -> bool {
+        let receivers = self.inlets.lock().receivers.clone();
+        receivers.iter().all(|(address, _)| address.backlog().is_received())
     }
 
     pub(super) fn is_absent(&self) -> bool {
@@ -287,7 +295,7 @@ impl Pool {
         let state = &mut *self.state.lock();
         let jobs =
             if state.lingering.is_none() { state.schedule.take_orphans() } else { return None };
-        let were_missed = state.misses_jobs;
+        let were_missed = std::mem::replace(&mut state.misses_jobs, state.has_earlier_jobs);
         (!jobs.is_empty()).then(|| Orphans { jobs, last_end: state.last_end.clone(), were_missed })
     }
 

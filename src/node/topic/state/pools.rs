@@ -83,15 +83,19 @@ impl TopicState {
         drop(inlets);
 
         period.into_iter().for_each(|period| self.linger(pool, period));
-        self.give_up_orphans(pool);
+        // Before the reports: a program that has read one finds the pool absent.
         if let Some(ended) = is_member.then(|| pool.begin_absence()).flatten() {
             self.watch_absence(pool, ended);
         }
+        self.give_up_orphans(pool);
         self.count_subscribers();
     }
 
     /// Starts the task that follows an absent pool until its absence has `ended`, or the pool is forgotten.
     fn watch_absence(&self, pool: &Arc<Pool>, ended: oneshot::Receiver<()>) {
+        if pool.has_empty_lanes() {
+            pool.note_earlier_jobs();
+        }
         let fed = pool.fed(self.core.engine.clock());
         let (topic, pool) = (self.this.clone(), Arc::downgrade(pool));
         let absence = async move {
@@ -100,8 +104,8 @@ impl TopicState {
             // sent them to no other subscriber.
             fed.await;
             if let Some((topic, pool)) = upgrade() {
+                pool.note_earlier_jobs();
                 topic.give_up_orphans(&pool);
-                pool.begin_missing_jobs();
             }
 
             sleep(ABSENCE_MAX).await;
