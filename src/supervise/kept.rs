@@ -158,7 +158,7 @@ impl<T: Send + 'static> Queue<T> {
 
 impl<T: Send + 'static> Kept<T> {
     /// Keeps a receiver.
-    pub fn new(mut receiver: Receiver<T>) -> Self {
+    pub fn new(receiver: Receiver<T>) -> Self {
         let queue = Mutex::new(Queue {
             unfinished: 0,
             jobs: receiver.follow_jobs(),

@@ -235,7 +235,7 @@ static void nodes(void) {
     OK(mainspring_receiver_missed(subscriber, &missed));
     ASSERT(missed == 1);
     OK(mainspring_topic_flush(out, &pending));
-    OK(finish(pending));
+    IS(LOST, finish(pending));
     OK(mainspring_receiver_recv(undelivered, LONG, NULL, &event));
     ASSERT(event.len == large && strstr(event.note, "there"));
 

@@ -133,9 +133,9 @@ fn a_dropped_node_sends_its_rest_to_a_subscriber_and_a_pool_also_within_a_runtim
             drop(here);
         };
         if is_in_runtime {
-            runtime().block_on(async { publish() })
+            runtime().block_on(async { publish() });
         } else {
-            publish()
+            publish();
         }
 
         there.abort();
@@ -152,9 +152,9 @@ fn a_drop_gives_up_on_a_subscriber_that_stands_still_and_an_abort_does_not_wait(
         topic.publisher().send(7).unwrap();
         let began = Instant::now();
         if aborts {
-            here.abort()
+            here.abort();
         } else {
-            drop(here)
+            drop(here);
         }
         assert!(aborts || began.elapsed() >= Duration::from_secs(1));
         assert!(began.elapsed() < Duration::from_secs(4));

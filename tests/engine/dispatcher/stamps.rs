@@ -262,7 +262,8 @@ fn stamps_keep_their_order_among_other_events() {
             let rx = if random.bool() { &mut near } else { &mut far };
             match random.u32(..rarity) {
                 0 => {
-                    _ = rx.try_handle_batch(random.usize(1..99), |seq, it| received.push((seq, it)))
+                    _ = rx
+                        .try_handle_batch(random.usize(1..99), |seq, it| received.push((seq, it)));
                 }
                 1 => _ = engine.pass(),
                 2 => _ = engine.marker().mark().unwrap(),

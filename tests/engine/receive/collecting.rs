@@ -88,7 +88,9 @@ fn a_merge_holds_each_input_of_its_batch_also_one_that_has_closed() {
     let (mut plain, others) = engine.channel();
     let inputs = [desk.progress(), feed.progress()];
     let mut merge = desk.merge(feed).unwrap().merge(others).unwrap();
-    orders.send(1).and(quotes.send(2)).and(orders.send(3)).unwrap();
+    orders.send(1).unwrap();
+    quotes.send(2).unwrap();
+    orders.send(3).unwrap();
     plain.send_batch(4..=6).unwrap();
     drop(orders);
 

@@ -115,7 +115,7 @@ fn an_early_end_goes_through_a_chain_whose_receivers_are_kept() {
     let [(_, mut check), (_, mut desk), (_, mut books)] = channels;
     desk.behind(&[check.progress()]).unwrap();
     books.behind(&[desk.progress()]).unwrap();
-    check.recv().and(check.recv()).unwrap();
+    assert_eq!(check.messages().take(2).count(), 2);
     drop(check);
 
     assert_eq!((present(&mut desk), take_end(&mut desk)), (vec![0], 3));

@@ -185,7 +185,7 @@ fn round(seed: u64) {
     };
     spawn(Box::new(|world, rng| readers::read(world, rng, audit, None)));
     spawn(Box::new(|world, rng| {
-        readers::read(world, rng, desk, world.is_desk_behind.then_some(&world.audited))
+        readers::read(world, rng, desk, world.is_desk_behind.then_some(&world.audited));
     }));
     spawn(Box::new(|world, _| readers::read_merge(world, new_inputs)));
     if seed % 2 == 1 {

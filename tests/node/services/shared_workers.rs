@@ -14,7 +14,7 @@ fn the_job_of_a_thread_that_dies_is_repeated_although_another_has_asked_again() 
         let slow = worker(there, "a", 8).into_shared();
         let (quick, jobs) = (slow.clone(), here.topic::<u32>("jobs").unwrap());
         let mut publisher = jobs.publisher();
-        publisher.send(1).and(publisher.send(2)).unwrap();
+        (1..=2).for_each(|job| publisher.send(job).unwrap());
         assert_eq!([&slow, &quick].map(|it| it.recv_timeout(LONG).unwrap().1.message), [1, 2]);
         assert!(quick.try_recv().is_err());
         until(|| jobs.stats().pools[0].workers[0].held == 1);
@@ -33,7 +33,7 @@ fn the_running_jobs_of_a_worker_that_is_lost_go_to_the_next_one() {
     let slow = worker(&there, "a", 8).into_shared();
     let (quick, jobs) = (slow.clone(), here.topic::<u32>("jobs").unwrap());
     let mut publisher = jobs.publisher();
-    publisher.send(1).and(publisher.send(2)).unwrap();
+    (1..=2).for_each(|job| publisher.send(job).unwrap());
     assert_eq!([&slow, &quick].map(|it| it.recv_timeout(LONG).unwrap().1.message), [1, 2]);
     assert!(quick.try_recv().is_err());
     there.abort();
@@ -76,7 +76,7 @@ fn the_publisher_gets_the_message_of_a_subscribers_thread_back_that_has_died() {
     let (topic, inbox) = connect::<u32>(&here, &there);
     let (mut undelivered, mut publisher, inbox) =
         (topic.undelivered(), topic.publisher(), inbox.into_shared());
-    publisher.send(1).and(publisher.send(2)).unwrap();
+    (1..=2).for_each(|job| publisher.send(job).unwrap());
     thread::scope(|scope| scope.spawn(|| inbox.recv_timeout(LONG)).join()).unwrap().unwrap();
     inbox.handled(inbox.recv_timeout(LONG).unwrap().0);
 

@@ -62,7 +62,7 @@ impl Unhandled {
     /// Returns the first job that is not finished, and not known to be lost while the receiver lives.
     pub(crate) fn oldest_job(&self) -> Option<u64> {
         let jobs = &self.notes.lock().jobs;
-        jobs.oldest_at_drop.or(jobs.open.first().copied())
+        jobs.oldest_at_drop.or_else(|| jobs.open.first().copied())
     }
 
     /// Returns the key of a new handle of the shared receiver.

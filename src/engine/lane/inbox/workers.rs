@@ -95,7 +95,7 @@ impl Workers {
         let mut all = jobs.threads.iter().map(|it| &it.batch).chain(&jobs.others);
         let own = jobs.find_busy(thread).map(|place| &jobs.threads[place].batch);
         let with_seq = all.find(|batch| batch.contains(&seq));
-        with_seq.or(own).or(jobs.others.front()).map_or(&[], |batch| batch)
+        with_seq.or(own).or_else(|| jobs.others.front()).map_or(&[], |batch| batch)
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct Jobs {
 
 impl<T: Send + 'static> Receiver<T> {
     /// Workers finish the messages from now on. Returns their jobs, unless no other thread needs to know of them.
-    pub(crate) fn follow_jobs(&mut self) -> Option<Arc<Jobs>> {
+    pub(crate) fn follow_jobs(&self) -> Option<Arc<Jobs>> {
         let state = self.endpoint.table.lock();
         let is_needed = state.is_progress_public || self.reports_outcomes();
         let progress = state.progress.clone().filter(|_| is_needed)?;
@@ -94,7 +94,7 @@ impl Jobs {
     pub(crate) fn finish_last(&self, asker: Worker) {
         let thread = THREAD.try_with(|it| it.id).ok();
         self.end_each(Outcome::Handled, |workers, end| {
-            workers.finish(asker, thread, |seq| _ = end(seq))
+            workers.finish(asker, thread, |seq| _ = end(seq));
         });
     }
 
@@ -176,7 +176,7 @@ impl Drop for WorkingThread {
     fn drop(&mut self) {
         for jobs in self.queues.get_mut().iter().filter_map(Weak::upgrade) {
             jobs.end_each(Outcome::Abandoned, |workers, end| {
-                workers.remove_thread(self.id, |seq| _ = end(seq))
+                workers.remove_thread(self.id, |seq| _ = end(seq));
             });
         }
     }

@@ -197,7 +197,8 @@ impl ReceiverProgress {
         let handled = self.cell.before_jobs(passed);
         let unhandled = self.cell.inbox.unhandled();
         let is_open = unhandled.is_some_and(|it| it.is_open(seq));
-        let lost = unhandled.and_then(|it| it.lost_from(seq)).or(self.cell.missed_from(seq));
+        let lost =
+            unhandled.and_then(|it| it.lost_from(seq)).or_else(|| self.cell.missed_from(seq));
 
         // The earlier jobs do not count if they cannot end any more, or have no order with this one.
         let reached = if has_ended || self.is_shared() { passed } else { handled };

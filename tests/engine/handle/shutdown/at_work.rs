@@ -59,7 +59,8 @@ fn the_callers_own_receivers_cost_one_second_together() {
         let engine = Engine::new();
         let mut channels: Vec<_> = (0..1000).map(|_| engine.channel()).collect();
         for (sender, receiver) in &mut channels {
-            sender.send(()).and(Ok(receiver.recv())).unwrap().unwrap();
+            sender.send(()).unwrap();
+            receiver.recv().unwrap();
         }
         let began = Instant::now();
         assert!(engine.close_when_quiet(LONG).is_clean());

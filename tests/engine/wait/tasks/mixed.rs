@@ -135,7 +135,7 @@ fn a_wait_goes_on_in_another_executor() {
                     Box::pin(async move { full.send_async(2).await.unwrap() }),
                     Box::pin(async move { assert!(clock.reached(Seq::new(2)).await.is_ok()) }),
                     Box::pin(async move {
-                        assert!(progress.wait_handled_async(Seq::new(2)).await.is_ok())
+                        assert!(progress.wait_handled_async(Seq::new(2)).await.is_ok());
                     }),
                 ];
                 // Polled in an executor that ends before anything comes, while its wakers stay.
