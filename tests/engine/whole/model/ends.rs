@@ -180,7 +180,7 @@ impl<C: Cargo> ReceiverEnd for Receiver<C> {
     fn try_handle_batch(&mut self, max: usize) -> Result<Vec<(u64, Parcel)>, TryRecvError> {
         let mut taken = Vec::new();
         let counted = Self::try_handle_batch(self, max, |seq, cargo| {
-            taken.push((seq.get(), cargo.unload()))
+            taken.push((seq.get(), cargo.unload()));
         })?;
         assert_eq!(counted, taken.len(), "a batch counts what it hands out");
         Ok(taken)
