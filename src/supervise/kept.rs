@@ -151,7 +151,7 @@ impl<T: Send + 'static> Queue<T> {
         self.unfinished -= 1;
         self.receiver.set_lent(self.unfinished > 0);
         if let Some(jobs) = &self.jobs {
-            jobs.end(seq, outcome);
+            self.receiver.end_job(jobs, seq, outcome);
         }
     }
 }

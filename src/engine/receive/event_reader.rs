@@ -255,8 +255,17 @@ impl<T: Send + 'static> EventReader<T> {
     /// Returns how many of the next `max` messages the caller may take, which it has to do at once. It has found one.
     #[inline(always)]
     pub(super) fn count_to_take(&mut self, max: usize) -> usize {
+        match &self.dependencies {
+            Some(dependencies) if dependencies.may_drop_messages() => self.drop_unwanted(max),
+            _ => max,
+        }
+    }
+
+    /// Drops the next message if it is lost in front, or recalled. Returns how many of the next `max` may be taken.
+    #[inline(never)]
+    fn drop_unwanted(&mut self, max: usize) -> usize {
         let Some(dependencies) = &mut self.dependencies else { return max };
-        if dependencies.is_lost_ahead(|| self.runs.seq_at_hand()) {
+        if self.runs.seq_at_hand().is_some_and(|next| dependencies.is_lost_ahead(next)) {
             self.drop_lost_ahead();
             0
         } else if dependencies.allows_recalls {
@@ -279,7 +288,6 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Drops the next message if it was recalled, and returns whether it was.
-    #[inline(never)]
     fn drop_recalled(&mut self) -> bool {
         let Some((seq, value)) = self.runs.take_if_recalled() else {
             let activity = self.dependencies.as_ref().and_then(|it| it.activity.as_ref());

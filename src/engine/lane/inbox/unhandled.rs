@@ -6,7 +6,7 @@
 //!
 //! The same lock protects the list of [`workers`](super::workers), so that a worker ends its job with one lock.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
 use slab::Slab;
@@ -15,7 +15,7 @@ use super::Inbox;
 use super::workers::Workers;
 use crate::engine::clock::Seq;
 use crate::engine::wait::Parker;
-use crate::sync::{Arc, Count, Mutex};
+use crate::sync::{Arc, Count, ENTRIES_KEPT, Mutex};
 
 /// Beyond so many ranges of lost messages, the oldest two become one. The messages between them then count as lost.
 const LOST_RANGES_MAX: usize = 1 << 16;
@@ -37,7 +37,10 @@ struct Notes {
 /// The unfinished jobs, the threads and tasks that wait for them, and the lost messages.
 #[derive(Default)]
 pub(crate) struct OpenJobs {
-    open: BTreeSet<u64>,
+    /// Each number, and whether its job is still open. Sorted, since a receiver sees rising numbers. The first is open.
+    list: VecDeque<(u64, bool)>,
+    /// How many jobs of the list have ended. They are deleted together, when they are half of it.
+    stale: usize,
     /// The oldest job that was open when the receiver was dropped.
     oldest_at_drop: Option<u64>,
     /// How many jobs are finished or lost.
@@ -56,13 +59,13 @@ impl Unhandled {
     /// The receiver has taken this message out of its lane, for a worker.
     #[inline]
     pub(crate) fn open(&self, seq: u64) {
-        self.notes.lock().jobs.open.insert(seq);
+        self.notes.lock().jobs.list.push_back((seq, true));
     }
 
     /// Returns the first job that is not finished, and not known to be lost while the receiver lives.
     pub(crate) fn oldest_job(&self) -> Option<u64> {
         let jobs = &self.notes.lock().jobs;
-        jobs.oldest_at_drop.or_else(|| jobs.open.first().copied())
+        jobs.oldest_at_drop.or_else(|| jobs.oldest())
     }
 
     /// Returns the key of a new handle of the shared receiver.
@@ -83,18 +86,20 @@ impl Unhandled {
         let Notes { jobs, workers } = &mut *notes;
         let ended_before = jobs.ended;
         change(jobs, workers);
-        let (has_ended, to_wake) = (jobs.ended > ended_before, std::mem::take(&mut jobs.to_wake));
-        drop(notes);
-
-        to_wake.iter().for_each(|parker| parker.wake());
+        let has_ended = jobs.ended > ended_before;
+        if !jobs.to_wake.is_empty() {
+            let to_wake = std::mem::take(&mut jobs.to_wake);
+            drop(notes);
+            to_wake.iter().for_each(|parker| parker.wake());
+        }
         has_ended
     }
 
     /// The receiver is dropped, with the jobs that no worker has taken.
     pub(crate) fn abandon_all(&self) {
         self.change(|jobs, _| {
-            jobs.oldest_at_drop = jobs.open.first().copied();
-            while let Some(&seq) = jobs.open.first() {
+            jobs.oldest_at_drop = jobs.oldest();
+            while let Some(seq) = jobs.oldest() {
                 jobs.end(seq, true);
             }
         });
@@ -115,7 +120,7 @@ impl Unhandled {
     }
 
     pub(crate) fn is_open(&self, seq: u64) -> bool {
-        self.notes.lock().jobs.open.contains(&seq)
+        self.notes.lock().jobs.find(seq).is_some()
     }
 
     /// If this message is lost, returns the first number of the adjacent messages that are.
@@ -132,8 +137,9 @@ impl Unhandled {
 
     /// Has the end of an open job wake `parker`. A last look has to follow. Returns the waiter's key.
     pub(crate) fn add_waiter(&self, seq: u64, parker: &Arc<Parker>) -> Option<usize> {
-        let OpenJobs { open, waiters, .. } = &mut self.notes.lock().jobs;
-        open.contains(&seq).then(|| waiters.entry(seq).or_default().insert(parker.clone()))
+        let jobs = &mut self.notes.lock().jobs;
+        jobs.find(seq)?;
+        Some(jobs.waiters.entry(seq).or_default().insert(parker.clone()))
     }
 
     /// Returns the waiter, which the caller drops outside the lock.
@@ -143,12 +149,32 @@ impl Unhandled {
 }
 
 impl OpenJobs {
+    #[inline]
+    fn oldest(&self) -> Option<u64> {
+        self.list.front().map(|&(seq, _)| seq)
+    }
+
+    #[inline]
+    fn find(&self, seq: u64) -> Option<usize> {
+        let place = self.list.binary_search_by_key(&seq, |&(seq, _)| seq).ok()?;
+        self.list[place].1.then_some(place)
+    }
+
     /// Ends a job. Returns whether an older one is open, or none if the job had ended before.
     #[inline]
     pub(crate) fn end(&mut self, seq: u64, is_lost: bool) -> Option<bool> {
-        if !self.open.remove(&seq) {
-            return None;
+        let is_ahead = self.oldest()? != seq;
+        if is_ahead {
+            let place = self.find(seq)?;
+            self.list[place].1 = false;
+            self.stale += 1;
+        } else {
+            self.list.pop_front();
         }
+        if self.stale > 0 || self.list.capacity() > ENTRIES_KEPT {
+            self.tidy();
+        }
+
         self.ended += 1;
         if is_lost {
             self.lost.add(seq..=seq);
@@ -157,7 +183,21 @@ impl OpenJobs {
             let of_job = self.waiters.remove(&seq).unwrap_or_default();
             self.to_wake.extend(of_job.into_iter().map(|(_, parker)| parker));
         }
-        Some(self.open.first().is_some_and(|&oldest| oldest < seq))
+        Some(is_ahead)
+    }
+
+    /// Deletes ended jobs, and frees the memory of a past peak.
+    fn tidy(&mut self) {
+        while self.list.pop_front_if(|(_, is_open)| !*is_open).is_some() {
+            self.stale -= 1;
+        }
+        if self.stale > 0 && 2 * self.stale >= self.list.len() {
+            self.list.retain(|&(_, is_open)| is_open);
+            self.stale = 0;
+        }
+        if self.list.capacity() > 4 * self.list.len().max(ENTRIES_KEPT) {
+            self.list.shrink_to(2 * self.list.len().max(ENTRIES_KEPT));
+        }
     }
 }
 

@@ -84,7 +84,11 @@ impl Workers {
             return jobs.take_all(end);
         }
         match jobs.find_busy(thread) {
-            Some(place) => jobs.threads[place].batch.drain(..).for_each(end),
+            Some(place) => {
+                let batch = &mut jobs.threads[place].batch;
+                batch.iter().copied().for_each(end);
+                batch.clear();
+            }
             None => jobs.others.pop_front().into_iter().flatten().for_each(end),
         }
     }

@@ -64,7 +64,15 @@ impl<T: Send + 'static> Receiver<T> {
     #[inline]
     pub(crate) fn open_job(&mut self, jobs: &Jobs, seq: Seq) {
         jobs.list().open(seq.get());
-        self.handled(Seq::MAX);
+        match self.events.dependencies.as_deref_mut() {
+            Some(dependencies) if !dependencies.is_stage() => dependencies.publish(seq.get()),
+            _ => self.handled(seq),
+        }
+    }
+
+    /// Ends a job that has no handle of a shared receiver as its worker.
+    pub(crate) fn end_job(&self, jobs: &Jobs, seq: Seq, outcome: Outcome) {
+        jobs.end(&self.shard, seq, outcome);
     }
 }
 
@@ -85,38 +93,35 @@ impl Jobs {
     }
 
     /// Ends one job. A worker of a shared receiver keeps it until it asks again.
-    pub(crate) fn end(&self, seq: Seq, outcome: Outcome) {
-        self.end_each(outcome, |_, end| _ = end(seq.get()));
+    pub(crate) fn end(&self, shard: &Shard, seq: Seq, outcome: Outcome) {
+        self.end_each(shard, outcome, |_, end| _ = end(seq.get()));
     }
 
     /// A worker asks for its next job, on this thread.
     #[inline]
-    pub(crate) fn finish_last(&self, asker: Worker) {
+    pub(crate) fn finish_last(&self, shard: &Shard, asker: Worker) {
         let thread = THREAD.try_with(|it| it.id).ok();
-        self.end_each(Outcome::Handled, |workers, end| {
+        self.end_each(shard, Outcome::Handled, |workers, end| {
             workers.finish(asker, thread, |seq| _ = end(seq));
         });
     }
 
     /// A worker has handled its jobs up to this number.
-    pub(crate) fn finish_up_to(&self, last: Seq, worker: Worker) {
+    pub(crate) fn finish_up_to(&self, shard: &Shard, last: Seq, worker: Worker) {
         let (last, thread) = (last.get(), THREAD.try_with(|it| it.id).ok());
-        self.end_each(Outcome::Handled, |workers, end| {
+        self.end_each(shard, Outcome::Handled, |workers, end| {
             let batch = workers.batch_of(last, worker.handle, thread);
             batch.iter().copied().filter(|&seq| seq <= last).for_each(|seq| _ = end(seq));
         });
     }
 
     /// A handle is dropped, so its unfinished jobs are lost.
-    pub(crate) fn remove_handle(&self, handle: usize) {
+    pub(crate) fn remove_handle(&self, shard: &Shard, handle: usize) {
         // The report of a close counts a panic's jobs, unless their publishers get them back.
-        let shard =
-            self.shard.upgrade().filter(|_| std::thread::panicking() && self.observer.is_none());
-        self.end_each(Outcome::Abandoned, |workers, end| {
+        let is_counted = std::thread::panicking() && self.observer.is_none();
+        self.end_each(shard, Outcome::Abandoned, |workers, end| {
             workers.remove_handle(handle, |seq| {
-                if end(seq)
-                    && let Some(shard) = &shard
-                {
+                if end(seq) && is_counted {
                     shard.add_discarded(1);
                 }
             });
@@ -127,6 +132,7 @@ impl Jobs {
     #[inline(always)]
     fn end_each(
         &self,
+        shard: &Shard,
         outcome: Outcome,
         find: impl FnOnce(&mut Workers, &mut dyn FnMut(u64) -> bool),
     ) {
@@ -143,7 +149,7 @@ impl Jobs {
         });
         if has_ended {
             self.progress.note_end_of_job();
-            self.shard.upgrade().inspect(|shard| shard.notify_drain());
+            shard.notify_drain();
         }
     }
 
@@ -175,7 +181,8 @@ impl WorkingThread {
 impl Drop for WorkingThread {
     fn drop(&mut self) {
         for jobs in self.queues.get_mut().iter().filter_map(Weak::upgrade) {
-            jobs.end_each(Outcome::Abandoned, |workers, end| {
+            let Some(shard) = jobs.shard.upgrade() else { continue };
+            jobs.end_each(&shard, Outcome::Abandoned, |workers, end| {
                 workers.remove_thread(self.id, |seq| _ = end(seq));
             });
         }

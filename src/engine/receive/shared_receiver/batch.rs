@@ -264,7 +264,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
         let mut handle = |seq, value| {
             f(seq, value);
             if let Some((jobs, _)) = self.as_worker() {
-                jobs.end(seq, Outcome::Handled);
+                jobs.end(&self.queue.address.shard, seq, Outcome::Handled);
             }
         };
         handle(first.0, first.1);

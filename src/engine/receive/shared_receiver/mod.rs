@@ -210,7 +210,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
     /// ```
     pub fn handled(&self, seq: Seq) {
         if let Some((jobs, worker)) = self.as_worker() {
-            jobs.finish_up_to(seq, worker);
+            jobs.finish_up_to(&self.queue.address.shard, seq, worker);
         }
     }
 
@@ -293,7 +293,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
     #[inline(always)]
     fn finish_job(&self) {
         if let Some((jobs, worker)) = self.as_worker() {
-            jobs.finish_last(worker);
+            jobs.finish_last(&self.queue.address.shard, worker);
         }
     }
 
@@ -356,7 +356,7 @@ impl<T: Send + 'static> Drop for SharedReceiver<T> {
             call.abandon(&self.queue);
         }
         if let Some((jobs, worker)) = self.as_worker() {
-            jobs.remove_handle(worker.handle);
+            jobs.remove_handle(&self.queue.address.shard, worker.handle);
         }
     }
 }
