@@ -415,7 +415,8 @@ impl<T: Send + 'static> Messages for Lender<T> {
         }
         // A topic returns the jobs of a pool and the messages of other nodes, but not the other messages of this node.
         let mut lanes = receiver.address().endpoint.lanes();
-        lanes.retain(|lane| lane.state().gives_back.get() > 0);
+        // Relaxed: see the field.
+        lanes.retain(|lane| lane.state().gives_back.load(Relaxed));
         let given_back: u64 = lanes.iter().map(|lane| lane.state().depth()).sum();
         waiting.saturating_sub(given_back as usize)
     }

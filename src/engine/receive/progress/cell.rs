@@ -31,18 +31,12 @@ const FENCED: u8 = 2;
 /// [`Receiver::progress`](crate::Receiver::progress).
 pub(crate) struct ProgressCell {
     pub(in crate::engine::receive) inbox: Arc<Inbox>,
-    /// The receiver's name, for the notice of its early end.
-    pub(super) name: Option<Box<str>>,
     own: CachePadded<OwnProgress>,
     pub(in crate::engine::receive) waiters: SeqWaiters,
     /// The progress when the receiver was dropped.
     pub(super) handled_at_drop: AtomicU64,
     /// The receiver had closed by then, and had handled each of its messages.
     has_ended_cleanly: AtomicBool,
-    /// The first number after the receiver's last removal from a group, or its close as a member. Otherwise 0.
-    missed_from: Count,
-    /// Where the receivers behind this one park.
-    followers: Mutex<Vec<Weak<Parker>>>,
     /// How many results of `Receiver::progress` exist, each with its clones.
     pub(in crate::engine::receive) handles: Count,
     /// The highest progress that was returned to a reader.
@@ -53,6 +47,7 @@ pub(crate) struct ProgressCell {
 }
 
 /// What the receiver writes often, and what readers look at each time: so it has a cache line of its own.
+/// What an early end needs is seldom written, and fills the rest of that line.
 struct OwnProgress {
     /// Everything up to here is handled.
     handled: AtomicU64,
@@ -68,13 +63,18 @@ struct OwnProgress {
     has_jobs: Count,
     /// The receiver may miss messages above this number, so no receiver behind it gets them.
     stops_at: AtomicU64,
+    /// The first number after the receiver's last removal from a group, or its close as a member. Otherwise 0.
+    missed_from: Count,
+    /// Where the receivers behind this one park.
+    followers: Mutex<Vec<Weak<Parker>>>,
+    /// The receiver's name, for the notice of its early end.
+    name: Option<Box<str>>,
 }
 
 impl ProgressCell {
     pub(crate) fn new(inbox: Arc<Inbox>, name: Option<Box<str>>, handled: u64) -> Arc<Self> {
         Arc::new(Self {
             inbox,
-            name,
             own: CachePadded::new(OwnProgress {
                 handled: AtomicU64::new(handled),
                 fences: AtomicU8::new(UNWATCHED),
@@ -83,16 +83,21 @@ impl ProgressCell {
                 is_stage: AtomicBool::new(false),
                 has_jobs: Count::default(),
                 stops_at: AtomicU64::new(u64::MAX),
+                missed_from: Count::default(),
+                followers: Mutex::default(),
+                name,
             }),
             waiters: SeqWaiters::default(),
             handled_at_drop: AtomicU64::new(0),
             has_ended_cleanly: AtomicBool::new(false),
-            missed_from: Count::default(),
-            followers: Mutex::default(),
             handles: Count::default(),
             reported: CachePadded::new(AtomicU64::new(0)),
             next: AtomicU64::new(0),
         })
+    }
+
+    pub(super) fn name(&self) -> Option<&str> {
+        self.own.name.as_deref()
     }
 
     /// The receiver has handled everything up to `seq`, which never falls. Wakes the waiters that it concerns.
@@ -189,7 +194,7 @@ impl ProgressCell {
 
     /// A receiver that parks here is behind this one from now on.
     pub(super) fn add_follower(&self, parker: &Arc<Parker>) {
-        let mut followers = self.followers.lock();
+        let mut followers = self.own.followers.lock();
         if followers.len() == followers.capacity() {
             followers.retain(|follower| follower.strong_count() > 0);
         }
@@ -199,7 +204,8 @@ impl ProgressCell {
     /// The receiver has ended early, or will stop. Has the receivers behind it look for that.
     pub(crate) fn announce_end(&self, shard: &Shard) {
         shard.global.ended_stage.set();
-        let followers: Vec<_> = self.followers.lock().iter().filter_map(Weak::upgrade).collect();
+        let followers: Vec<_> =
+            self.own.followers.lock().iter().filter_map(Weak::upgrade).collect();
         followers.iter().for_each(|parker| parker.wake());
     }
 
@@ -256,13 +262,13 @@ impl ProgressCell {
 
     /// A pass has applied the receiver's removal from a group, or its close as a member, at this clock.
     pub(crate) fn note_removal(&self, clock: u64) {
-        self.missed_from.set(clock + 1);
+        self.own.missed_from.set(clock + 1);
     }
 
     /// If `seq` may be a broadcast that the receiver has missed by that, returns the first such number. That
     /// ends with the next message for the receiver, from any source.
     pub(super) fn missed_from(&self, seq: u64) -> Option<u64> {
-        let first = self.missed_from.get();
+        let first = self.own.missed_from.get();
         ((1..=seq).contains(&first) && self.inbox.last_message_seq() < first).then_some(first)
     }
 

@@ -85,6 +85,6 @@ impl LastNotice {
 }
 
 /// The notice of a receiver that has ended early.
-pub(crate) fn notice_of_end(name: &Option<Box<str>>, handled: u64) -> Notice {
-    Notice::new(StageEnded { name: name.clone(), handled: Seq::new(handled) })
+pub(crate) fn notice_of_end(name: Option<&str>, handled: u64) -> Notice {
+    Notice::new(StageEnded { name: name.map(Box::from), handled: Seq::new(handled) })
 }
