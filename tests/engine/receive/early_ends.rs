@@ -8,6 +8,7 @@ use mainspring::{
     Drive, Engine, Event, Group, Idle, Merge, Progress, Receiver, StageEnded, TryRecvError,
 };
 
+use crate::support::executors::{block_on, counter, poll_until_asleep};
 use crate::support::{seq, to_the_end};
 
 /// A group with the members "check" and "desk". The desk is behind the check.
@@ -103,6 +104,18 @@ fn no_sender_blocks_on_a_desk_that_has_ended_and_is_kept() {
             assert_eq!(sending.join().unwrap(), desk.into_unread().len());
         });
     }
+}
+
+#[test]
+fn the_unread_broadcasts_of_a_desk_that_has_ended_hold_up_no_broadcaster() {
+    let Pipeline { orders, check, mut desk, .. } = pipeline(&Engine::new());
+    let (mut gateway, mut auditor) = (orders.broadcaster(), orders.subscribe());
+    let sent = (0..).take_while(|&it| gateway.try_send(it).is_ok()).count();
+    assert_eq!(present(&mut auditor).len(), sent);
+    drop(check);
+
+    assert_eq!(take_end(&mut desk), 0);
+    assert_eq!((0..).take_while(|&it| gateway.try_send(it).is_ok()).count(), sent);
 }
 
 #[test]
@@ -220,21 +233,36 @@ fn the_desk_waits_for_a_running_job_and_passes_over_a_lost_one_in_each_form() {
 }
 
 #[test]
-fn the_end_of_a_job_wakes_the_desk() {
-    to_the_end(|| {
-        let engine = Engine::new();
-        let Pipeline { orders, check, mut desk, .. } = pipeline(&engine);
-        let (worker, mut gateway) = (check.into_shared(), orders.broadcaster());
-        for order in 0..100 {
-            gateway.send(order).unwrap();
-            let (job, _) = worker.recv().unwrap();
-            thread::scope(|scope| {
-                let executing = scope.spawn(|| desk.recv());
-                worker.handled(job);
-                assert_eq!(executing.join().unwrap(), Ok((job, order)));
-            });
+fn a_batch_passes_over_a_lost_job_in_its_middle() {
+    let Pipeline { orders, check, mut desk, .. } = pipeline(&Engine::new());
+    let (worker, mut gateway) = (check.into_shared(), orders.broadcaster());
+    gateway.send_batch(1..=5).unwrap();
+    for order in 1..=5 {
+        let handle = worker.clone();
+        let (job, _) = handle.recv().unwrap();
+        if order != 3 {
+            handle.handled(job);
         }
-    });
+    }
+
+    let mut executed = Vec::new();
+    while desk.try_handle_batch(9, |_, order| executed.push(order)).is_ok() {}
+    assert_eq!(executed, [1, 2, 4, 5]);
+}
+
+#[test]
+fn the_end_of_a_job_wakes_the_desk() {
+    let Pipeline { orders, check, mut desk, .. } = pipeline(&Engine::new());
+    let (worker, mut gateway) = (check.into_shared(), orders.broadcaster());
+    gateway.send(1).unwrap();
+    let (job, _) = worker.recv().unwrap();
+    let (mut executing, (waker, wake_ups)) = (Box::pin(desk.recv_async()), counter());
+    poll_until_asleep(&mut executing, &waker);
+
+    let before = wake_ups.count();
+    worker.handled(job);
+    assert!(wake_ups.count() > before);
+    assert_eq!(block_on(executing), Ok((job, 1)));
 }
 
 #[test]
