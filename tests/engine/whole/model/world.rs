@@ -23,8 +23,10 @@ pub(crate) struct World {
     /// How often receivers had taken the fast path when the model last looked.
     pub(crate) short_ways: u64,
     pub(crate) has_reservation: bool,
-    /// Since the last look, a sender has found its lane full, has asked for a number, or was dropped.
+    /// Since the last look, a sender has found its lane full, has asked for a number or a new lane, or was dropped.
     pub(crate) may_reserve: bool,
+    /// Since the last pass, a sender may have left its place. That gets its numbers before a new receiver joins.
+    pub(crate) may_have_place: bool,
     /// Whether only the schedule runs passes.
     pub(crate) is_manual: bool,
     pub(crate) seen: u64,
@@ -150,6 +152,7 @@ impl World {
             short_ways: 0,
             has_reservation: false,
             may_reserve: false,
+            may_have_place: false,
             is_manual: !setup.callers,
             seen: setup.start,
             receivers: Vec::new(),
@@ -235,6 +238,8 @@ impl World {
         let Some(tx) = self.live_sender(tx) else { return };
         let rx = self.lanes[self.senders[tx].lane].rx;
         let end = self.senders[tx].end.as_ref().unwrap().duplicate();
+        // What the sender has sent comes before the messages of the new lane.
+        (self.may_reserve, self.may_have_place) = (true, true);
         self.take_in_sender(end, rx);
     }
 
