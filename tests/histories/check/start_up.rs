@@ -6,6 +6,7 @@ use super::Verdict;
 use super::facts::{Facts, Message, NEVER, Subscription};
 use crate::log::{Answer, Entry, Line, Sent};
 use crate::step::{Call, Route, Run};
+use crate::world::TICK_MS_MAX;
 
 /// For so long after its node's start, a publisher waits at most.
 pub const START_UP_MS: u64 = 3000;
@@ -40,12 +41,13 @@ pub fn is_disturbed(facts: &Facts<'_>, node: Run, line: Line) -> bool {
 pub fn may_be_early(facts: &Facts<'_>, message: &Message<'_>) -> bool {
     let Sent { node, route, .. } = *message.sent;
     let started = facts.nodes[&node].started;
-    let is_new = facts.log.time_ms(message.line) - facts.log.time_ms(started) < START_UP_MS;
+    // An entry has the time at which its tick has begun.
+    let age_ms = facts.log.time_ms(message.line) - facts.log.time_ms(started);
     let is_unsure =
         message.line < facts.settled_after(started) && is_disturbed(facts, node, message.line);
     match route {
-        Route::Publish => is_unsure && !is_new,
-        Route::PublishOrReturn => is_unsure || is_new,
+        Route::Publish => is_unsure && age_ms + TICK_MS_MAX >= START_UP_MS,
+        Route::PublishOrReturn => is_unsure || age_ms < START_UP_MS,
         _ => false,
     }
 }

@@ -28,6 +28,27 @@ fn the_job_of_a_thread_that_dies_is_repeated_although_another_has_asked_again() 
 }
 
 #[test]
+fn the_drop_of_a_workers_last_handle_costs_its_job_one_repeat() {
+    far_and_near(|here, there| {
+        let jobs = here.topic::<u32>("jobs").unwrap();
+        let mut inbox = worker(there, "a", 8).into_shared();
+        let mut publisher = jobs.publisher();
+        // Each round is a race between the job's return and the worker's end.
+        for job in 0..20 {
+            publisher.send(job).unwrap();
+            assert_eq!(inbox.recv_timeout(LONG).unwrap().1.message, job);
+            drop(inbox);
+
+            inbox = worker(there, "a", 8).into_shared();
+            let (seq, repeated) = inbox.recv_timeout(LONG).unwrap();
+            assert_eq!((repeated.message, repeated.repeats), (job, 1));
+            inbox.handled(seq);
+            done(jobs.flush()).unwrap();
+        }
+    });
+}
+
+#[test]
 fn the_running_jobs_of_a_worker_that_is_lost_go_to_the_next_one() {
     let (here, there) = pair();
     let slow = worker(&there, "a", 8).into_shared();

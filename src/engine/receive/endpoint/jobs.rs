@@ -115,10 +115,15 @@ impl Jobs {
         });
     }
 
+    /// Whether a node follows the outcomes, so that publishers get lost jobs back.
+    pub(crate) fn is_observed(&self) -> bool {
+        self.observer.is_some()
+    }
+
     /// A handle is dropped, so its unfinished jobs are lost.
     pub(crate) fn remove_handle(&self, shard: &Shard, handle: usize) {
         // The report of a close counts a panic's jobs, unless their publishers get them back.
-        let is_counted = std::thread::panicking() && self.observer.is_none();
+        let is_counted = std::thread::panicking() && !self.is_observed();
         self.end_each(shard, Outcome::Abandoned, |workers, end| {
             workers.remove_handle(handle, |seq| {
                 if end(seq) && is_counted {

@@ -356,7 +356,11 @@ impl<T: Send + 'static> Drop for SharedReceiver<T> {
             call.abandon(&self.queue);
         }
         if let Some((jobs, worker)) = self.as_worker() {
-            jobs.remove_handle(&self.queue.address.shard, worker.handle);
+            // The end of a subscription returns its jobs. To give them back before would use up a second repeat.
+            let ends_subscription = Arc::strong_count(&self.lifetime) == 1 && jobs.is_observed();
+            if !ends_subscription {
+                jobs.remove_handle(&self.queue.address.shard, worker.handle);
+            }
         }
     }
 }

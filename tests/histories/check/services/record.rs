@@ -11,7 +11,9 @@ use super::{Verdict, Violation};
 use crate::check::facts::{Facts, NEVER};
 use crate::log::{Entry, Line, Log};
 use crate::message::{Job, JobId};
-use crate::services::{Act, Fill, Key, Note, Outcome, Policy, Refusal, Role, Route, Team, Ticket};
+use crate::services::{
+    Act, Fill, Key, Note, Outcome, Policy, Refusal, Role, Route, Style, Team, Ticket,
+};
 use crate::step::{Run, Step, Sub};
 use crate::world::TICK_MS_MAX;
 
@@ -451,8 +453,15 @@ impl<'a> Record<'a> {
 
     /// How often the workers of a pool may have failed at a job before a line, without being lost.
     pub fn failures(&self, pool: Team, message: &Message<'a>, line: Line) -> usize {
+        // The job fails with its handle, and the worker is lost only with its last one.
+        let has_lost_handle = |it: &Receipt<'_>| {
+            let Player { role, dropped, .. } = &self.players[&it.sub];
+            matches!(role.style, Style::Shared { handles: 2.. }) && *dropped < line.min(it.finished)
+        };
         let has_failed = |it: &&Receipt<'_>| {
-            it.refused.is_some_and(|(at, _)| at < line) || self.may_be_overdue((message, it), line)
+            it.refused.is_some_and(|(at, _)| at < line)
+                || self.may_be_overdue((message, it), line)
+                || has_lost_handle(it)
         };
         // At a worker that cannot be reached, the time limit counts for each job.
         let is_unreachable = |it: &&Player<'_>| {
