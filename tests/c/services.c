@@ -362,6 +362,8 @@ static void a_stage_drains_when_it_has_declared_its_messages(void) {
         ASSERT(finish(pending) == (declares ? MAINSPRING_OK : MAINSPRING_LOST));
         OK(mainspring_topic_flush(out, &pending));
         ASSERT(finish(pending) == (declares ? MAINSPRING_OK : MAINSPRING_LOST));
+        /* Otherwise the pool misses the messages of the next round. */
+        if (is_worker) OK(mainspring_topic_forget_pool(out, "writers"));
     }
 }
 

@@ -430,7 +430,9 @@ impl<'a> Record<'a> {
     pub fn may_be_overdue(&self, (message, receipt): Visit<'_>, line: Line) -> bool {
         let player = &self.players[&receipt.sub];
         let limit = self.limit_at(player, message.node);
-        let end = line.min(receipt.ended()).min(self.gone(player));
+        // A loan of a `Kept` can outlast the step that drops its player.
+        let end =
+            line.min(if receipt.ended() == NEVER { self.gone(player) } else { receipt.ended() });
         limit.is_some_and(|limit| self.ms(receipt.line, end) + DELAY_MS >= limit)
     }
 
