@@ -73,6 +73,7 @@ fn leave_fails_if_a_member_has_not_answered_whether_or_not_it_returns() {
             nodes.builder("frozen", &[first.address()]).runtime(frozen_runtime.handle().clone()),
         );
         let (_missed, mut inbox) = (subscribe(&frozen, "prices"), subscribe(&first, "prices"));
+        // This runtime runs only within `block_on`. The sleep gives its tasks a turn.
         let run_until = |holds: &dyn Fn() -> bool| {
             until(|| {
                 frozen_runtime

@@ -97,7 +97,9 @@ pub(in crate::node) fn send_rest(core: &Core) {
         && began.elapsed() < REST_MAX
         && moved_at.elapsed() < PATIENCE
     {
-        if std::mem::replace(&mut handled, count()) < handled {
+        let handled_before = handled;
+        handled = count();
+        if handled > handled_before {
             moved_at = real_now();
         }
     }

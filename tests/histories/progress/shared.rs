@@ -78,6 +78,7 @@ fn running_jobs_do_not_count_against_the_prefetch_after_a_cut() {
             for busy in [2, 4, HANDLES] {
                 seen.extend(next_jobs(&handles[..busy]).await);
                 line.cut_for(Duration::from_secs(seconds));
+                // The time is virtual. No event tells that no further job comes.
                 sleep(Duration::from_secs(seconds + 10)).await;
                 assert_eq!(
                     (inbox.len(), jobs.stats().pools[0].workers[0].held),

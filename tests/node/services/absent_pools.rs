@@ -102,6 +102,7 @@ fn a_pool_is_forgotten_an_hour_after_its_last_worker() {
             builder.runtime(tokio::runtime::Handle::current()).start(&Engine::new()).unwrap();
         let (_jobs, mut events) = (node.topic::<u32>("jobs").unwrap(), node.events());
         drop(worker(&node, "a", 1));
+        // The clock is paused, so half of the hour passes at once.
         tokio::time::sleep(Duration::from_secs(1800)).await;
 
         drop(worker(&node, "a", 1));
