@@ -59,6 +59,7 @@ mod wire;
 pub use config::Config;
 pub use identity::{IDENTITY_MAX, Identity};
 pub use news::TooLarge;
+pub(crate) use runtime::microseconds_since_1970;
 pub use runtime::{Cause, Event, Notification, OwnedNotification, Runtime, Timer};
 pub use table::Member;
 pub use wire::{BROADCAST_MAX, DATAGRAM_MAX, DataError, METADATA_MAX, State};
@@ -137,7 +138,7 @@ impl<T: Identity> Membership<T> {
     /// If the identity takes more than [`IDENTITY_MAX`] bytes.
     pub fn new(me: T, config: Config, seed: u64) -> Self {
         let me = as_others_name_it(me);
-        let life = runtime::microseconds_since_1970();
+        let life = microseconds_since_1970();
         Self {
             cluster: wire::hash(config.cluster.as_bytes()),
             config: config.within_limits(),

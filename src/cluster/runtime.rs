@@ -8,7 +8,7 @@ use super::identity::Identity;
 use super::wire;
 
 /// The time of the system's clock, from which a process takes its life.
-pub(super) fn microseconds_since_1970() -> u64 {
+pub(crate) fn microseconds_since_1970() -> u64 {
     let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     since_1970.map_or(1, |time| time.as_micros() as u64)
 }

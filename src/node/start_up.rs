@@ -6,7 +6,7 @@
 //!
 //! The start-up is *over* when all members have stated their subscriptions. Publishers wait for that, but are
 //! *released* after some seconds. What they send before it is over may miss a subscriber, so that `leave` has to say
-//! so.
+//! so. A subscriber that the node learns of only later finds out by itself that it is the older one, and gets a gap.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -28,6 +28,8 @@ pub(super) struct StartUp {
     began: Instant,
     is_released: watch::Sender<bool>,
     is_over: AtomicBool,
+    /// A publisher has sent a message before that.
+    has_sent: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -35,8 +37,6 @@ pub(super) struct StartUp {
 struct State {
     is_asking: bool,
     has_stopped_asking: bool,
-    /// A publisher has sent a message.
-    has_sent: bool,
     /// The subscriptions that have arrived, for each member and topic.
     arrived: HashMap<(NodeId, String), HashSet<u64>>,
     /// The members whose subscriptions have all arrived.
@@ -49,6 +49,7 @@ impl StartUp {
             began: real_now(),
             is_released: watch::Sender::new(false),
             is_over: AtomicBool::new(false),
+            has_sent: AtomicBool::new(false),
             state: Mutex::default(),
         }
     }
@@ -86,19 +87,19 @@ impl StartUp {
     }
 
     /// A publisher sends a message, although a member may have yet to state its subscriptions.
-    #[cold]
     pub(super) fn note_send(&self) {
-        self.state.lock().has_sent = true;
+        // Relaxed: the readers follow the send, by the lock of the topic's presence or by the program's own order.
+        self.has_sent.store(true, Relaxed);
     }
 
     pub(super) fn has_sent_early(&self) -> bool {
-        !self.is_over() && self.state.lock().has_sent
+        !self.is_over() && self.has_sent.load(Relaxed)
     }
 
     /// Whether a subscriber on this member may have run before the `own` node, and have missed a message.
     pub(super) fn may_have_missed(&self, node: &NodeId, own: &NodeId) -> bool {
         let state = self.state.lock();
-        !self.is_over() && state.has_sent && node.life < own.life && !state.complete.contains(node)
+        self.has_sent_early() && node.life < own.life && !state.complete.contains(node)
     }
 
     /// Waits until publishers may send.

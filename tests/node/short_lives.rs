@@ -72,7 +72,8 @@ fn leave_fails_if_a_member_has_not_answered_whether_or_not_it_returns() {
         let frozen = start(
             nodes.builder("frozen", &[first.address()]).runtime(frozen_runtime.handle().clone()),
         );
-        let (_missed, mut inbox) = (subscribe(&frozen, "prices"), subscribe(&first, "prices"));
+        let (missing, mut inbox) = (subscribe(&frozen, "prices"), subscribe(&first, "prices"));
+        let missing = parking_lot::Mutex::new(missing);
         // This runtime runs only within `block_on`. The sleep gives its tasks a turn.
         let run_until = |holds: &dyn Fn() -> bool| {
             until(|| {
@@ -89,6 +90,9 @@ fn leave_fails_if_a_member_has_not_answered_whether_or_not_it_returns() {
         let (seq, _) = inbox.recv_timeout(LONG).unwrap();
         inbox.handled(seq);
         run_until(&|| !returns || prices.subscribers().len() == 2);
+        run_until(&|| {
+            !returns || missing.lock().try_recv().is_err() && missing.lock().missed() == 1
+        });
         assert!(!done(node.leave(Duration::from_secs(5))));
     }
 }
@@ -103,8 +107,12 @@ fn a_silent_address_and_a_subscriber_that_starts_later_are_no_loss() {
     prices.publisher().try_send(7).unwrap();
 
     let later = start(nodes.builder("later", &[here.address()]));
-    let _inbox = subscribe(&later, "prices");
+    let mut inbox = subscribe(&later, "prices");
     done(prices.wait_for_subscribers(2)).unwrap();
+    prices.publisher().try_send(8).unwrap();
+    let (seq, price) = inbox.recv_timeout(LONG).unwrap();
+    assert_eq!((price, inbox.missed()), (8, 0));
+    inbox.handled(seq);
     assert!(done(here.leave(LONG)));
 }
 

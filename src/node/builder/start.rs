@@ -95,6 +95,7 @@ impl Builder {
             address,
             peers,
             gossip: Arc::new(gossip),
+            is_simulated: self.simulation.is_some(),
             start_up: StartUp::new(),
             topics: Registry::default(),
             monitors: Monitors::default(),

@@ -6,13 +6,14 @@ use tokio::sync::watch;
 
 use super::pool::WorkerHandle;
 use super::presence::Listener;
+use super::subscribe::Newcomer;
 use super::subscription::{Phase, Subscription};
 use crate::node::peers::Peer;
 use crate::sync::Mutex;
 use crate::{Address, Progress, Receiver, Seq};
 
 /// Subscribes at another node. It keeps the subscriber's receiver open.
-pub(super) type Follow = Arc<dyn Fn(&Arc<Peer>) + Send + Sync>;
+pub(super) type Follow = Arc<dyn Fn(&Arc<Peer>, Newcomer) + Send + Sync>;
 
 pub(super) struct Local {
     pub(super) subscription: Arc<Subscription>,
@@ -105,9 +106,9 @@ impl Local {
     }
 
     /// Subscribes at another node, once.
-    pub(super) fn meet(&self, peer: &Arc<Peer>) {
+    pub(super) fn meet(&self, peer: &Arc<Peer>, newcomer: Newcomer) {
         let follow = self.follow.lock().clone();
-        follow.inspect(|follow| follow(peer));
+        follow.inspect(|follow| follow(peer, newcomer));
     }
 
     /// Takes nothing new from other nodes.

@@ -226,9 +226,13 @@ impl Undeliverable {
 /// The count is unknown if the publisher's node was killed, or is unreachable. A worker also gets a gap without a count
 /// if a publisher is lost, or leaves before its jobs are finished.
 ///
+/// A subscriber that was running before a node started gets a gap for the messages that this node has sent before the
+/// two met. The clocks of their machines decide which was first.
+///
 /// A topic can be opened, used and freed while a subscriber's connection is broken, and the publisher's node does not
 /// remember the names of freed topics. So a subscriber that still waits for its topic can get a gap as a precaution.
 /// That happens after a broken connection, if the publisher's node has freed any topic with messages during the wait.
+/// It also happens if that node ends abruptly, and has just accepted a subscriber of this node.
 /// `Receiver::missed` does not count such a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

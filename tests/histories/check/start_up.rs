@@ -34,7 +34,21 @@ pub fn earlier_subs<'a>(
 pub fn is_disturbed(facts: &Facts<'_>, node: Run, line: Line) -> bool {
     let started = facts.nodes[&node].started;
     let to = line.min(facts.settled_after(started));
-    facts.nodes.keys().any(|other| facts.may_break([node, *other], started, to))
+    // The address of a member that has just left does not answer either.
+    let has_left = |other: &Run| (started..to).contains(&facts.nodes[other].ending);
+    facts.nodes.keys().any(|other| facts.may_break([node, *other], started, to) || has_left(other))
+}
+
+/// Whether a subscription counts as older than the publisher's node. A simulation orders only the lives, so that is
+/// each subscription on an older node that `began` before the two had met.
+pub fn is_older(facts: &Facts<'_>, node: Run, began: Line, publisher: Run) -> bool {
+    let have_met = facts.log.entries().take(began).any(|(_, entry)| match entry {
+        Entry::Event { node: at, event: Event::Connected { node: peer, .. } } => {
+            (*at, peer.life()) == (node, publisher)
+        }
+        _ => false,
+    });
+    node < publisher && !have_met
 }
 
 /// Whether a publisher may have sent a message before all members had stated their subscriptions.

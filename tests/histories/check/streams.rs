@@ -4,6 +4,7 @@ use mainspring::node::{Gap, Undeliverable};
 
 use super::Verdict;
 use super::facts::{Facts, Message, NEVER, Subscription};
+use super::start_up::is_older;
 use crate::log::Line;
 use crate::message::JobId;
 use crate::step::{Run, Style};
@@ -157,7 +158,11 @@ fn gaps(facts: &Facts<'_>, sub: &Subscription<'_>, stretch: &Stretch<'_>) -> Ver
 
     for &(line, gap) in gaps() {
         let has_cause = match &gap.reason {
-            Undeliverable::Ended(_) => may_be_cut(facts, sub, publisher, line, line),
+            Undeliverable::Ended(_) => {
+                let has_sent = facts.sent_by(publisher, sub.topic).any(|it| it.line < line);
+                may_be_cut(facts, sub, publisher, line, line)
+                    || has_sent && is_first && is_older(facts, sub.node, sub.began, publisher)
+            }
             reason => {
                 gap.count.is_some()
                     && candidates.iter().any(|it| facts.deserves(it, sub.node, reason))
@@ -224,6 +229,13 @@ fn missed(facts: &Facts<'_>, sub: &Subscription<'_>, stretches: &[Stretch<'_>]) 
     }
 
     let most: usize = stretches.iter().map(|it| it.candidates.len()).sum();
+    // The messages that a new node has sent before the first link count as one.
+    let is_missed = |it: &&Stretch<'_>| {
+        it.is_first
+            && is_older(facts, sub.node, sub.began, it.publisher)
+            && facts.sent_by(it.publisher, sub.topic).any(|message| message.line < it.to)
+    };
+    let most = most + stretches.iter().filter(is_missed).count();
     let counted = sub.missed_at(NEVER);
     demand!(
         counted <= most as u64 || stretches.iter().any(is_cut),

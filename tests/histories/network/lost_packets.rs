@@ -36,18 +36,18 @@ struct Load {
 const ONE_ROUND_TRIP: Load = Load { count: 2400, per_ms: 30 };
 
 /// Two nodes in one runtime, with a round trip of 80 ms.
-struct Pair {
-    near: Node,
-    far: Node,
+pub struct Pair {
+    pub near: Node,
+    pub far: Node,
     losses: Losses,
     /// Whether all packets of both nodes are lost.
-    is_cut: Arc<Mutex<bool>>,
+    pub is_cut: Arc<Mutex<bool>>,
     events: Receiver<Event>,
 }
 
 impl Pair {
     /// Takes the `unhandled_max` of the near and of the far node.
-    fn new(unhandled_max: [usize; 2]) -> Self {
+    pub fn new(unhandled_max: [usize; 2]) -> Self {
         let mut network = Network::default();
         let secret = Secret::generate();
         let mut start = |run: Run, name, seeds: &[String]| {

@@ -5,6 +5,7 @@
 mod absent;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod entropy;
+mod first_links;
 pub mod line;
 mod lost_packets;
 

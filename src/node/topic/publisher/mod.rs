@@ -28,7 +28,7 @@ use call::{Call, Handle};
 ///
 /// On a node that has just started, `send`, `send_async` and their keyed forms first wait until the members have stated
 /// their subscriptions. So a subscriber that was running before gets each message. That wait ends three seconds after
-/// the node's start at the latest. If any call may have missed such a subscriber,
+/// the node's start at the latest. A subscriber that is missed all the same gets a [`Gap`](crate::node::Gap), or
 /// [`Node::leave`](crate::node::Node::leave) returns false.
 ///
 /// A publisher is not `Clone`, since it owns a lane. [`into_shared`](Self::into_shared) gives a handle whose clones

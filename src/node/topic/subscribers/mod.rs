@@ -14,6 +14,7 @@ use super::pool::{Pool, WorkerHandle};
 use super::presence::is_subscriber;
 use super::remote::{Command, Remote};
 use super::state::TopicState;
+use super::subscribe::Newcomer;
 use super::subscription::Phase;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
@@ -97,7 +98,7 @@ impl AnyTopic for TopicState {
 
     fn meet(&self, peer: &Arc<Peer>) {
         let locals = self.locals.lock().clone();
-        locals.iter().for_each(|local| local.meet(peer));
+        locals.iter().for_each(|local| local.meet(peer, Newcomer::Peer));
     }
 
     fn has_subscription(&self, id: u64) -> bool {

@@ -9,7 +9,7 @@ use super::{Verdict, absences, failures, outboxes};
 use crate::check::facts::NEVER;
 use crate::check::start_up::{self, START_UP_MS};
 use crate::log::{Answer, Entry, Line};
-use crate::services::{Note, Part, Refusal, Route, Start, Team};
+use crate::services::{Note, Part, Refusal, Route, Start, Style, Team};
 use crate::step::{Call, Run};
 use crate::world::TICK_MS_MAX;
 
@@ -205,8 +205,13 @@ fn end(record: &Record<'_>, player: &Player<'_>) -> Verdict {
             let is_unknown = life.ending < line || is_new && node < sight.from;
             let is_start = matches!(player.role.part, Part::Subscriber(Start::After(it))
                 if record.facts.nodes[&it.node].name == life.name);
+            let has_sent =
+                record.published.values().any(|it| it.node == sight.from && it.line < line);
+            let is_first = player.sights.iter().all(|it| it.from != sight.from || it.line >= line);
+            let is_older = start_up::is_older(&record.facts, node, player.began, sight.from);
             demand!(
                 record.facts.may_break([sight.from, node], line, line)
+                    || is_older && is_first && has_sent
                     || is_start && is_unknown
                     || record.removed(player) < line,
                 "no false gap",
@@ -264,7 +269,12 @@ fn drain(record: &Record<'_>, player: &Player<'_>, is_whole: bool, line: Line) -
         // A request is also released when the link to its asker ends.
         let is_lost = record.asked.contains_key(&message.job.id)
             && record.facts.may_break([message.node, node], message.line, line);
-        !is_lost && message.receipts.iter().any(|it| it.sub == sub && message.released(it) > line)
+        // The drop of a shared worker ends its runs. That fails a drain that has begun, unless a repeat has finished.
+        let is_abandoned = matches!(player.role.style, Style::Shared { .. })
+            && player.dropped < line
+            && (player.dropped < drained || message.receipts.iter().any(|it| it.finished < line));
+        let is_running = |it: &Receipt<'_>| it.sub == sub && message.released(it) > line;
+        !is_lost && !is_abandoned && message.receipts.iter().any(is_running)
     };
     let open = messages().find(is_open).map(|it| it.job);
     let may_lose = record.facts.nodes.keys().any(|at| record.may_lose(player, *at, drained, line));
