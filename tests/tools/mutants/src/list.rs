@@ -63,7 +63,7 @@ const NAMED_SUITES: [(&str, Suite); 10] = [
     ("loom", Suite::Loom),
     ("histories", Suite::Histories),
     ("suspended", Suite::Layer("suspended", "")),
-    ("supervise", Suite::Layer("supervise", "")),
+    ("supervise", Suite::Layer("supervise", "net")),
     ("journal", Suite::Layer("journal", "journal")),
     ("standby", Suite::Layer("standby", "jetstream")),
     ("node", Suite::Layer("node", "net,tokio")),
