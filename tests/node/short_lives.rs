@@ -64,6 +64,26 @@ fn one_wait_serves_all_topics_also_those_that_are_opened_later() {
     here.abort();
 }
 
+/// So many subscriptions take several round trips, and the answer of their node only one.
+#[test]
+fn a_new_publisher_waits_for_the_last_subscription_of_a_member() {
+    let (nodes, runtime) = (Nodes::new(), runtime());
+    let names = Vec::from_iter((0..2000).map(|nth| nth.to_string()));
+    let first = start(nodes.builder("first", &[]));
+    let _older = Vec::from_iter(names.iter().map(|name| subscribe(&first, name)));
+
+    // This runtime runs only within `block_on`.
+    let began = Instant::now();
+    let node = start(nodes.builder("feed", &[first.address()]).runtime(runtime.handle().clone()));
+    let _own = subscribe(&node, "own");
+    runtime.block_on(node.topic::<u32>("own").unwrap().publisher().send_async(7)).unwrap();
+    // A node serves only 128 subscriptions of a peer.
+    let topics = names.iter().step_by(20).map(|name| node.topic::<u32>(name).unwrap());
+    let missing = topics.filter(|topic| topic.subscribers().is_empty()).count();
+    // On a slow machine, the time for that wait can be up.
+    assert!(missing == 0 || began.elapsed() >= Duration::from_secs(3), "{missing} are missing");
+}
+
 #[test]
 fn leave_fails_if_a_member_has_not_answered_whether_or_not_it_returns() {
     for returns in [false, true] {
