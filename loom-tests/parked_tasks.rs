@@ -9,11 +9,11 @@ use crate::promises::engine;
 use crate::tasks::{ThreadWaker, block_on, poll};
 
 models! {
-    a_task_on_fences_wakes_for_a_message, 3, 70;
-    a_thread_on_fences_wakes_for_a_message, 5, 100;
+    a_task_on_fences_wakes_for_a_message, 5, 40;
+    a_thread_on_fences_wakes_for_a_message, 5, 80;
     a_thread_woken_by_one_lane_sees_the_other, 2, 100;
     a_parked_task_wakes_for_a_message, 3, 30;
-    a_parked_task_wakes_for_another_lane, 5, 100;
+    a_parked_task_wakes_for_another_lane, 5, 70;
     a_task_woken_by_one_lane_sees_the_other, 3, 100;
     a_parked_task_wakes_for_the_overflow_queue, 3, 100;
     a_parked_task_wakes_for_the_end, 2, 100;
@@ -113,11 +113,12 @@ fn a_merge_on_fences_wakes_for_a_message() {
     assert_eq!(receiver.join().unwrap().0, 1);
 }
 
-/// The task runs no pass, so only its heavy barrier comes between its announcement and its last look.
+/// The task runs no pass, and finds its lane in the middle of a run.
 fn a_task_that_parks_seldom_wakes_for_a_free_slot() {
     must_reach(&["slept"]);
     let (mut tx, mut rx) = engine(1, 2).channel();
-    tx.send(0).unwrap();
+    // With its number, the message can be read without a claim.
+    tx.send_stamped(0).unwrap();
     let sender = thread::spawn(move || (block_on(tx.send_async(1)).unwrap(), tx));
     assert_eq!(rx.recv().unwrap().1, 0);
     let _tx = sender.join().unwrap();

@@ -20,11 +20,12 @@ models! {
     a_task_wakes_for_an_answer_of_a_pass, 2, 100;
     the_wait_of_a_task_ends_with_the_engine, 3, 20;
     another_waiter_passes_the_end_on, 3, 100;
+    an_answer_leaves_its_seat_while_the_engine_ends, 3, 50;
     a_reply_wakes_for_the_end_of_its_answer, 3, 10;
     an_answer_races_with_the_end, 3, 400;
     an_answer_races_with_a_cancelled_wait, 3, 4;
     a_reader_of_the_clock_finds_the_answer, 3, 6;
-    an_answer_is_below_later_messages, 2, 1000;
+    an_answer_is_below_later_messages, 2, 600;
 }
 
 /// A value whose drop is counted.
@@ -115,13 +116,27 @@ fn the_wait_of_a_task_ends_with_the_engine() {
 /// A waiter for the clock leaves their common list while the engine ends, and wakes the others in its place.
 fn another_waiter_passes_the_end_on() {
     let engine = engine(1, 1);
-    let (_reply, answer) = engine.reply::<u8>();
+    let (mut reply, _answer) = engine.reply::<u8>();
     let clock = engine.clock();
     let mut reached = Box::pin(async move { clock.reached(Seq::new(9)).await });
     assert!(poll(&mut reached, &ThreadWaker::new()).is_pending());
     let waiter = thread::spawn(move || {
         drop(reached);
-        block_on(answer)
+        block_on(reply.closed());
+    });
+    parts::poison(&engine);
+    waiter.join().unwrap();
+}
+
+/// The end has to reach the second answer, whether it sits in the seat of the first or comes too late for it.
+fn an_answer_leaves_its_seat_while_the_engine_ends() {
+    must_reach(&["slept"]);
+    let engine = engine(1, 1);
+    let [(reply, mut first), (_reply, second)] = [(); 2].map(|()| engine.reply::<u8>());
+    assert!(poll(&mut first, &ThreadWaker::new()).is_pending());
+    let waiter = thread::spawn(move || {
+        drop((first, reply));
+        block_on(second)
     });
     parts::poison(&engine);
     assert_eq!(waiter.join().unwrap(), Err(AnswerError::Closed));

@@ -22,7 +22,7 @@ models! {
     a_thread_wakes_after_a_cancelled_task, 2, 2000;
     a_task_wakes_after_a_forgotten_one, 2, 2000;
     a_thread_wakes_after_a_forgotten_task, 2, 1500;
-    a_task_wakes_after_a_spurious_wake_up, 2, 300;
+    a_task_wakes_after_a_spurious_wake_up, 3, 300;
     a_blocked_task_wakes_for_a_free_slot, 1, 200;
     a_cancelled_number_is_dropped_once, 2, 1000;
     a_task_wakes_for_the_number_after_another, 2, 100;

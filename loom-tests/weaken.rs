@@ -103,11 +103,13 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("lane.attention.fence=none", "lane.attention.light=none", SUBSCRIBER_WAKES),
     ("doorbell.ring=Relaxed", "lane.attention.light=none", "a_poll_finds_a_lane_that_has_rung"),
     ("slot.leave=Relaxed", AFTER_A_STATE, "the_end_comes_after_the_last_state"),
-    (
-        "berth.enter=Acquire",
-        "close.receiver.light=none",
-        "a_task_that_waits_for_its_number_wakes_for_the_drain",
-    ),
+    // A heavy barrier is a fence here, and the look whether it can be spared has passed one before.
+    ("wait.heavy=AcqRel", "lane.stall.fence=none", SELDOM_WAKES),
+    ("wait.heavy=none", "lane.stall.fence=none", SELDOM_WAKES),
+    ("lane.stall.fence=AcqRel", "lane.head.light=none", FULL_LANE_WAKES),
+    ("lane.stall.fence=none", "lane.head.light=none", FULL_LANE_WAKES),
+    ("lane.stall.fence=none", "lane.head.light=none", "a_full_lane_meets_a_pass"),
+    ("lane.stall.fence=none", "lane.head.light=none", "a_full_lane_meets_a_reservation"),
     // The fence of a pass releases its runs, too. It does not release the shard's description, which is written later.
     (
         "pass.finished.publish=Relaxed",
@@ -130,6 +132,8 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("pins.pending=Relaxed", "pins.take.heavy=none", "a_read_point_is_no_lower_than_what_was_read"),
 ];
 
+const FULL_LANE_WAKES: &str = "a_full_lane_meets_the_step_of_its_receiver";
+const SELDOM_WAKES: &str = "a_task_that_parks_seldom_wakes_for_a_free_slot";
 const SENDER_WAKES: &str = "a_sender_on_fences_wakes_for_a_free_slot";
 const SKIPS_SAFELY: &str = "a_skipping_member_never_reads_a_slot_that_is_written";
 const PROGRESS_WAKES: &str = "a_waiter_on_fences_wakes_for_a_progress";
@@ -392,8 +396,8 @@ fn judge(mutant: &Mutant, all: &[Model], killer: Option<&String>, is_known: bool
     {
         return Verdict::Killed { by: model.name, why, without: None };
     }
-    let hidden = HIDDEN.iter().find(|(hidden, ..)| hidden == weakened);
-    let limits = if is_known || hidden.is_some() { &LIMITS[..1] } else { LIMITS };
+    let hidden: Vec<_> = HIDDEN.iter().filter(|(hidden, ..)| hidden == weakened).collect();
+    let limits = if is_known || !hidden.is_empty() { &LIMITS[..1] } else { LIMITS };
     let mut undecided = None;
     let mut models = mutant.models.clone();
     for &limit in limits {
@@ -414,15 +418,23 @@ fn judge(mutant: &Mutant, all: &[Model], killer: Option<&String>, is_known: bool
         }
         models = unfinished;
     }
-    if let Some(&(_, barrier, name)) = hidden
-        && let Some(model) = all.iter().find(|model| model.name == name)
-        && let Outcome::Held { .. } = run_apart(model, Some(barrier), None)
-        && let Outcome::Failed { why } =
-            run_apart(model, Some(&format!("{weakened},{barrier}")), None)
-    {
-        return Verdict::Killed { by: model.name, why, without: Some(barrier) };
+    // Each model of the list has to kill it.
+    let kill = |&&(_, barrier, name): &&(_, &'static str, &str)| {
+        kill_without(weakened, barrier, all.iter().find(|model| model.name == name)?)
+    };
+    let kills: Option<Vec<_>> = hidden.iter().map(kill).collect();
+    kills.and_then(|mut kills| kills.pop()).or(undecided).unwrap_or(Verdict::Survives)
+}
+
+/// Returns the kill if a model holds without the barrier, and fails with the weakened form, too.
+fn kill_without(weakened: &str, barrier: &'static str, model: &Model) -> Option<Verdict> {
+    let Outcome::Held { .. } = run_apart(model, Some(barrier), None) else { return None };
+    match run_apart(model, Some(&format!("{weakened},{barrier}")), None) {
+        Outcome::Failed { why } => {
+            Some(Verdict::Killed { by: model.name, why, without: Some(barrier) })
+        }
+        _ => None,
     }
-    undecided.unwrap_or(Verdict::Survives)
 }
 
 /// Most models have reached all of their sites after this many executions.

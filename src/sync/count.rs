@@ -79,8 +79,7 @@ pub fn lane_reads() -> u64 {
 }
 
 /// Counts that the calling thread passes a heavy barrier.
-#[cfg_attr(loom, expect(dead_code, reason = "a model has only fences"))]
-pub(super) fn count_heavy_barrier() {
+pub(crate) fn count_heavy_barrier() {
     count(&HEAVY_BARRIERS);
 }
 

@@ -154,13 +154,15 @@ fn replies_leave_nothing_behind() {
 #[test]
 fn a_question_allocates_once() {
     let (engine, mut cx) = (Engine::new(), Context::from_waker(Waker::noop()));
-    let (calls, _) = asked_by(|| {
+    let mut ask = || {
         let (reply, mut answer) = engine.reply();
         (0..3).for_each(|_| assert!(Pin::new(&mut answer).poll(&mut cx).is_pending()));
         reply.send(7).unwrap();
         assert!(Pin::new(&mut answer).poll(&mut cx).is_ready());
-    });
-    assert_eq!(calls, 1);
+    };
+    // The first one makes the engine's seats for waiting answers.
+    ask();
+    assert_eq!(asked_by(ask).0, 1);
 }
 
 /// Goal: inputs that come and go leave nothing in a merge. Method: each new receiver has the merge appended to it.

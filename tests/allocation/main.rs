@@ -31,6 +31,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::thread;
 
+use futures_util::Stream;
 use mainspring::parts::WithInbox;
 use mainspring::{
     Drive, Engine, Event, Outbox, Receiver, Sender, SharedSending, Target, TryRecvError, parts,
@@ -410,6 +411,65 @@ fn a_small_channel_takes_about_four_kilobytes() {
     });
     let each = bytes / CHANNELS as isize;
     assert!(each <= 4400, "a channel takes {each} bytes");
+}
+
+#[test]
+fn a_waiting_mailbox_with_one_handle_takes_at_most_five_kilobytes() {
+    const ACTORS: usize = 1000;
+    let (engine, mut cx) = (Engine::new(), Context::from_waker(Waker::noop()));
+    let mut actors = Vec::with_capacity(ACTORS);
+    let bytes = kept_by(|| {
+        for _ in 0..ACTORS {
+            let (handle, mut mailbox) = engine.options().capacity(16).channel().unwrap();
+            let handle = handle.into_shared();
+            handle.send(1_u64).unwrap();
+            mailbox.try_recv().unwrap();
+            (0..2).for_each(|_| assert!(Pin::new(&mut mailbox).poll_next(&mut cx).is_pending()));
+            actors.push((handle, mailbox));
+        }
+    });
+    let each = bytes / ACTORS as isize;
+    assert!(each <= 5000, "a mailbox takes {each} bytes");
+}
+
+/// The queue of a `SharedReceiver` is the waker of its own receiver. Here it is still being woken when it ends.
+#[test]
+#[cfg(feature = "tokio")]
+fn a_shared_receiver_that_a_wake_up_drops_leaves_nothing_behind() {
+    use std::sync::{Arc, Mutex};
+
+    struct DropOnWake(Mutex<Option<mainspring::SharedReceiver<u8>>>);
+
+    impl std::task::Wake for DropOnWake {
+        fn wake(self: Arc<Self>) {
+            drop(self.0.lock().unwrap().take());
+        }
+    }
+
+    let round = || {
+        let (mut tx, rx) = Engine::new().channel();
+        let (mut jobs, last) = (rx.into_shared(), Arc::new(DropOnWake(Mutex::new(None))));
+        let mut park = |waker: &Waker| {
+            let mut cx = Context::from_waker(waker);
+            (0..3).any(|_| Pin::new(&mut jobs).poll_next(&mut cx).is_ready())
+        };
+        for job in 0..5 {
+            assert!(!park(Waker::noop()));
+            tx.send(job).unwrap();
+            assert!(park(Waker::noop()));
+        }
+        assert!(!park(&last.clone().into()));
+        *last.0.lock().unwrap() = Some(jobs);
+        tx.send(5).unwrap();
+        assert!(last.0.lock().unwrap().is_none());
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let rounds = runtime.spawn(tokio::task::unconstrained(async move {
+        round();
+        kept_by(|| (0..100).for_each(|_| round()))
+    }));
+    let kept = runtime.block_on(rounds).unwrap();
+    assert!(kept < 10 << 10, "{kept} bytes after 100 receivers");
 }
 
 #[test]

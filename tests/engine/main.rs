@@ -67,6 +67,7 @@ mod receive {
     mod behind;
     mod collecting;
     mod early_ends;
+    mod kept_wakers;
     mod look;
     mod loops;
     mod lost_by_a_stage;

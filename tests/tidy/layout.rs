@@ -72,7 +72,7 @@ fn only_the_runner_parks() {
         ".register_waker(",
         ".unregister_thread(",
         ".unregister_waker(",
-        ".renew_waker(",
+        ".lend_waker(",
         "parker.park(",
         "stalls.increment(",
     ];

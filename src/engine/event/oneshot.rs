@@ -14,32 +14,30 @@
 //! **Marked.** If a pass has to assign the number, or the caller wants a ticket, the value waits beside a
 //! [mark](Mark). The `Answer` takes it when the mark has its number.
 //!
-//! **The lock** is held for a few instructions, at most two threads contend for it, and no user code runs under it. The
-//! dispatcher never knows the value: the two ends drop it.
-//!
-//! **The waker** of the `Answer` stands outside the lock, so that the end of the engine can take it. The `Answer`
-//! registers it, and then looks under the lock. The `Reply` takes it after it has locked. So one finds the other.
+//! **The lock** is held for a few instructions, and no user code runs under it. It takes one locked instruction, in
+//! which an end both looks and leaves its waker, or both changes the state and takes the other end's waker. Besides the
+//! two ends, only the end of the engine takes it. The dispatcher never knows the value: the two ends drop it.
 
 use std::mem;
-use std::task::{Wake, Waker};
+use std::task::Waker;
 
 use crate::engine::board::{ANSWER_WAITER, Mark, MarkKind};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Condition, Policy, Shard};
 use crate::engine::error::{AnswerError, WaitError};
-use crate::engine::wait::{Parker, WakerCell};
-use crate::sync::{Arc, Mutex, wake_task};
+use crate::engine::wait::{AnswerWaiters, Parker, Question};
+use crate::sync::{Arc, SpinGuard, SpinLock, wake_task};
 
 /// The cell through which a `Reply` passes one value to its `Answer`.
 pub(super) struct OneShot<R> {
     pub(super) shard: Arc<Shard>,
-    inner: Mutex<Inner<R>>,
-    /// The waker of the `Answer`, which waits for the reply.
-    asker: WakerCell,
+    inner: SpinLock<Inner<R>>,
 }
 
 struct Inner<R> {
     state: State<R>,
+    /// The waker of the `Answer`, which waits for the reply.
+    asker: Option<Waker>,
     /// The waker of the `Reply`, which waits for the end of the `Answer`.
     replier: Option<Waker>,
 }
@@ -66,8 +64,8 @@ pub(super) enum Found<R> {
 impl<R> OneShot<R> {
     #[inline]
     pub(super) fn new(shard: Arc<Shard>) -> Arc<Self> {
-        let inner = Mutex::new(Inner { state: State::Open, replier: None });
-        Arc::new(Self { shard, inner, asker: WakerCell::default() })
+        let inner = SpinLock::new(Inner { state: State::Open, asker: None, replier: None });
+        Arc::new(Self { shard, inner })
     }
 
     // ── the reply's side ───────────────────────────────────────────────────────────────────────────────────
@@ -79,9 +77,8 @@ impl<R> OneShot<R> {
         let State::Open = inner.state else { return Err(value) };
         let (Some(seq), deferred) = self.shard.try_claim_one() else { return Err(value) };
         inner.state = State::Numbered(seq, value);
-        drop(inner);
+        unlock_and_wake_asker(inner);
         self.shard.run_deferred(deferred);
-        self.wake_asker();
         Ok(())
     }
 
@@ -98,7 +95,7 @@ impl<R> OneShot<R> {
         let State::Open = inner.state else { return Err(value) };
         inner.state = State::Marked(mark.clone(), value);
         // Under the lock: an `Answer` that finds the mark registers there itself.
-        if let Some(asker) = self.asker.take() {
+        if let Some(asker) = inner.asker.take() {
             mark.register_waiter(ANSWER_WAITER, &Parker::holding(asker));
         }
         drop(inner);
@@ -113,13 +110,7 @@ impl<R> OneShot<R> {
         let mut inner = self.inner.lock();
         let State::Open = inner.state else { return };
         inner.state = State::Unanswered;
-        drop(inner);
-        self.wake_asker();
-    }
-
-    #[inline]
-    pub(super) fn wake_asker(&self) {
-        self.asker.take().into_iter().for_each(wake_task);
+        unlock_and_wake_asker(inner);
     }
 
     /// Whether the answer was dropped, before a value was sent.
@@ -135,37 +126,36 @@ impl<R> OneShot<R> {
 
     // ── the answer's side ──────────────────────────────────────────────────────────────────────────────────
 
-    /// Has the reply wake this waker. A last look has to follow. True if the last waker was not woken.
-    #[inline]
-    pub(super) fn register_asker(&self, waker: Waker) -> bool {
-        self.asker.replace(waker).is_some()
+    /// Has the reply wake this waker. A last look has to follow.
+    pub(super) fn register_asker(&self, waker: Waker) {
+        let previous = self.inner.lock().asker.replace(waker);
+        drop(previous);
     }
 
-    /// Removes the waker of a wait that has ended by itself.
-    pub(super) fn unregister_asker(&self) {
-        drop(self.asker.take());
+    /// [Looks](Self::look), and has the reply wake this waker if the question is open.
+    #[inline]
+    pub(super) fn look_or_register(&self, waker: Waker) -> Option<Found<R>> {
+        let mut inner = self.inner.lock();
+        let found = inner.state.look();
+        let _unused = if found.is_none() { inner.asker.replace(waker) } else { Some(waker) };
+        drop(inner);
+        found
     }
 
     /// Looks for the reply, and takes a value that has its number. None if the question is open.
     #[inline]
     pub(super) fn look(&self) -> Option<Found<R>> {
-        let mut inner = self.inner.lock();
-        Some(match &inner.state {
-            State::Open => return None,
-            State::Marked(mark, _) => Found::Mark(mark.clone()),
-            State::Unanswered => Found::Outcome(Err(AnswerError::Dropped)),
-            _ => match mem::replace(&mut inner.state, State::Finished) {
-                State::Numbered(seq, value) => Found::Outcome(Ok((seq, value))),
-                _ => Found::Outcome(Err(AnswerError::Closed)),
-            },
-        })
+        self.inner.lock().state.look()
     }
 
     /// The last look, if the engine has ended: no number is claimed after that.
     #[inline]
     pub(super) fn look_if_ended(&self) -> Option<Found<R>> {
         let closed = || Found::Outcome(Err(AnswerError::Closed));
-        self.shard.is_poisoned().then(|| self.look().unwrap_or_else(closed))
+        self.shard.is_poisoned().then(|| {
+            drop(self.take_asker());
+            self.look().unwrap_or_else(closed)
+        })
     }
 
     /// The outcome of the mark, or an error if the engine has ended without one.
@@ -187,27 +177,26 @@ impl<R> OneShot<R> {
         }
     }
 
-    /// Refuses a value that was not sent yet.
+    /// Refuses a value that was not sent yet. A task that has polled the answer polls again.
     pub(super) fn close(&self) {
         let mut inner = self.inner.lock();
         let State::Open = inner.state else { return };
         inner.state = State::Finished;
         let replier = inner.replier.take();
-        drop(inner);
+        unlock_and_wake_asker(inner);
         replier.into_iter().for_each(wake_task);
     }
 
     /// Notes that the answer was dropped, and drops a value that was not taken.
     pub(super) fn abandon(&self) {
-        let finished = Inner { state: State::Finished, replier: None };
-        let Inner { state, replier } = mem::replace(&mut *self.inner.lock(), finished);
+        let finished = Inner { state: State::Finished, asker: None, replier: None };
+        let Inner { state, asker, replier } = mem::replace(&mut *self.inner.lock(), finished);
         replier.into_iter().for_each(wake_task);
         if let State::Marked(mark, _) = &state {
             mark.unregister_waiter(ANSWER_WAITER);
         }
-        self.unregister_asker();
-        // The value's destructor is user code, so it runs after the lock is released.
-        drop(state);
+        // Their destructors are user code, so they run after the lock is released.
+        drop((asker, state));
     }
 
     /// The number of a value that was not taken, or an error if there will be none. For `Debug`.
@@ -219,6 +208,28 @@ impl<R> OneShot<R> {
             State::Unanswered | State::Finished => Some(Err(WaitError)),
         }
     }
+}
+
+impl<R> State<R> {
+    #[inline]
+    fn look(&mut self) -> Option<Found<R>> {
+        Some(match self {
+            Self::Open => return None,
+            Self::Marked(mark, _) => Found::Mark(mark.clone()),
+            Self::Unanswered => Found::Outcome(Err(AnswerError::Dropped)),
+            _ => match mem::replace(self, Self::Finished) {
+                Self::Numbered(seq, value) => Found::Outcome(Ok((seq, value))),
+                _ => Found::Outcome(Err(AnswerError::Closed)),
+            },
+        })
+    }
+}
+
+#[inline]
+fn unlock_and_wake_asker<R>(mut inner: SpinGuard<'_, Inner<R>>) {
+    let asker = inner.asker.take();
+    drop(inner);
+    asker.into_iter().for_each(wake_task);
 }
 
 /// The `Reply` was sent or dropped. It publishes that under the lock, and wakes the asker.
@@ -261,9 +272,13 @@ impl<R> Condition for Abandoned<'_, R> {
     }
 }
 
-/// A question stands for its `Answer` in the list of waiters for the engine's end.
-impl<R> Wake for OneShot<R> {
-    fn wake(self: Arc<Self>) {
-        self.wake_asker();
+impl<R> Question for OneShot<R> {
+    #[inline]
+    fn waiters(&self) -> &AnswerWaiters {
+        &self.shard.global.answer_waiters
+    }
+
+    fn take_asker(&self) -> Option<Waker> {
+        self.inner.lock().asker.take()
     }
 }

@@ -11,11 +11,10 @@ use std::time::Duration;
 
 use super::oneshot::{Abandoned, Found, OneShot, Replied};
 use super::ticket::Ticket;
-use crate::engine::board::Global;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Policy, Shard, TaskWait, Unfinished};
 use crate::engine::error::{AnswerError, AnswerTimeoutError, SendError, TryAnswerError};
-use crate::engine::wait::{AnswerPlace, Deadline};
+use crate::engine::wait::{Asker, Deadline};
 use crate::sync::{Arc, ThreadBudget};
 
 /// Answers a question, once. It travels in the request.
@@ -105,13 +104,9 @@ pub struct Reply<R> {
 /// drops the `Answer`.
 #[must_use = "dropping an answer tells the `Reply` that nothing waits for it"]
 pub struct Answer<R> {
-    oneshot: Arc<OneShot<R>>,
-    /// `Waker::from`, which needs the bounds that only the constructor has.
-    to_waker: fn(Arc<OneShot<R>>) -> Waker,
+    oneshot: Asker<OneShot<R>>,
     /// Whether a task has polled the answer.
     is_polled: bool,
-    /// Set while the task is registered for the end of the engine.
-    place: Option<AnswerPlace>,
     /// Made when a task waits for a mark.
     mark_wait: Option<Box<TaskWait>>,
     budget: ThreadBudget,
@@ -128,10 +123,8 @@ impl<R> Reply<R> {
         let oneshot = OneShot::new(shard.clone());
         let reply = Self { oneshot: oneshot.clone(), sent: false, end_wait: None };
         let answer = Answer {
-            oneshot,
-            to_waker: Waker::from,
+            oneshot: Asker::new(oneshot),
             is_polled: false,
-            place: None,
             mark_wait: None,
             budget: ThreadBudget::default(),
             taken: None,
@@ -310,13 +303,11 @@ impl<R> Answer<R> {
     /// ```
     pub fn close(&self) {
         self.oneshot.close();
-        // A task that has polled the answer polls again.
-        self.oneshot.wake_asker();
     }
 
     /// Drops the answer. `witness` is dropped, or woken, when the [`Reply`] has been sent or dropped, too.
     pub(crate) fn abandon(self, witness: Waker) {
-        let oneshot = self.oneshot.clone();
+        let oneshot = Arc::clone(&self.oneshot);
         drop(self);
         oneshot.register_asker(witness);
     }
@@ -325,7 +316,7 @@ impl<R> Answer<R> {
     fn wait_until(&mut self, deadline: Option<Deadline>) -> Option<Result<(Seq, R), AnswerError>> {
         // The thread replaces the registration of a task.
         self.mark_wait = None;
-        leave_list(&self.oneshot.shard.global, &mut self.place);
+        self.oneshot.leave();
         let oneshot = &*self.oneshot;
         let outcome = match oneshot.look().or_else(|| self.wait_for_reply(deadline))? {
             Found::Outcome(outcome) => outcome,
@@ -362,40 +353,22 @@ impl<R> Answer<R> {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        // The list removes a waiter that it wakes.
-        let is_listed = oneshot.register_asker(cx.waker().clone()) && self.place.is_some();
-        let found = oneshot.look().or_else(|| {
-            if !is_listed {
-                let (global, waker) = (&oneshot.shard.global, (self.to_waker)(oneshot.clone()));
-                leave_list(global, &mut self.place);
-                let Global { answer_waiters, clock_waiters, .. } = &**global;
-                let has_many_threads = oneshot.shard.has_many_threads();
-                self.place = Some(answer_waiters.add(waker, has_many_threads, clock_waiters));
-            }
-            oneshot.look_if_ended()
+        let found = oneshot.look_or_register(cx.waker().clone()).or_else(|| {
+            self.oneshot.sit();
+            self.oneshot.look_if_ended()
         });
-        let Some(found) = found else { return Poll::Pending };
-        oneshot.unregister_asker();
-        Poll::Ready(found)
+        found.map_or(Poll::Pending, Poll::Ready)
     }
 
     /// Ends a wait with its outcome.
     #[inline]
     fn finish(&mut self, outcome: Result<(Seq, R), AnswerError>) -> Result<(Seq, R), AnswerError> {
-        leave_list(&self.oneshot.shard.global, &mut self.place);
+        self.oneshot.leave();
         if self.taken.is_some() {
             return Err(AnswerError::Taken);
         }
         self.taken = outcome.as_ref().ok().map(|(seq, _)| *seq);
         outcome
-    }
-}
-
-/// Ends the registration of an answer for the end of the engine.
-#[inline]
-fn leave_list(global: &Global, place: &mut Option<AnswerPlace>) {
-    if let Some(place) = place.take() {
-        global.answer_waiters.remove(place, &global.clock_waiters);
     }
 }
 
@@ -424,7 +397,6 @@ impl<R> Drop for Answer<R> {
     #[inline]
     fn drop(&mut self) {
         if self.taken.is_none() {
-            leave_list(&self.oneshot.shard.global, &mut self.place);
             self.oneshot.abandon();
         }
     }

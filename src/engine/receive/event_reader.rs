@@ -466,6 +466,7 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         Policy {
             pace: self.runs.pace(),
             is_single: self.waits_for_single_messages(),
+            has_short_cut: self.waits_for_single_messages() || self.waits_for_broadcasts(),
             ..Policy::MESSAGE
         }
     }

@@ -13,6 +13,8 @@
 //! The first lanes have their bits in one word. The last bit of that word stands for all other lanes, whose own bits
 //! are in a [`ReadySet`].
 //!
+//! A sender that wakes a task leaves its key in the task's [cell](super::waker_cell) instead. The parker reads both.
+//!
 //! A merge has a doorbell, too, with a bit for each input. The parker of an input relays each ring to it.
 //!
 //! Ringing costs the sender one locked instruction, or four beyond a receiver's first 63 lanes, and as many again for
@@ -63,6 +65,13 @@ impl Doorbell {
         fence_after_write!("doorbell.fence");
     }
 
+    /// For the receiver: whether it is certain that the bit of a key is set.
+    #[inline(always)]
+    pub(super) fn has(&self, key: u32) -> bool {
+        // Relaxed: only the caller clears bits.
+        key < DOORBELL_KEYS && self.word.load(Relaxed) & 1 << key != 0
+    }
+
     /// Whether a bit is set here, or in `taken`. The bit of a [watched](RungKeys::watch) lane may be ignored.
     #[inline]
     pub(crate) fn has_rung(&self, taken: &RungKeys) -> bool {
@@ -105,6 +114,19 @@ impl RungKeys {
     #[inline]
     pub(crate) fn watch(&mut self, key: Option<u32>) {
         self.watched = key.filter(|&key| key < DOORBELL_KEYS).map_or(0, |key| 1 << key);
+    }
+
+    #[inline(always)]
+    pub(super) fn watches(&self, key: u32) -> bool {
+        self.watched == 1 << key.min(DOORBELL_KEYS)
+    }
+
+    #[inline(always)]
+    pub(super) fn add(&mut self, key: u32) {
+        if key >= DOORBELL_KEYS {
+            self.high.push(key);
+        }
+        self.word |= 1 << key.min(DOORBELL_KEYS);
     }
 
     #[inline]

@@ -21,7 +21,7 @@ mod wake_ups;
 
 pub(crate) use block::{Awaitable, block_on, block_on_timeout};
 pub(crate) use budget::{Budget, ThreadBudget, cooperative};
-pub(crate) use tokio_budget::unconstrained;
+pub(crate) use tokio_budget::{is_tokio_task, unconstrained};
 #[cfg(any(feature = "net", feature = "websocket"))]
 pub use waiting::Waiting;
 pub(crate) use wake_ups::WakeUps;

@@ -20,13 +20,18 @@ pub(super) fn spend() {
     }
 }
 
+/// Whether the caller is a task of tokio. Its runtime owns it, so no waker keeps its future alive.
+pub(crate) fn is_tokio_task() -> bool {
+    tokio::task::try_id().is_some()
+}
+
 /// Whether tokio decides when the caller yields: in each of its tasks, also one without a limit, and in its `block_on`.
 ///
 /// tokio has no call that tells the latter. So this tries to use the budget up, which tokio counts in a byte, and
 /// restores it.
 #[cold]
 pub(super) fn is_in_force() -> bool {
-    if tokio::task::try_id().is_some() {
+    if is_tokio_task() {
         return true;
     }
     let _restore = borrow_unit();

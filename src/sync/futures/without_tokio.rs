@@ -15,6 +15,10 @@ pub(super) fn is_in_force() -> bool {
     false
 }
 
+pub(crate) fn is_tokio_task() -> bool {
+    false
+}
+
 pub(crate) fn unconstrained<F: Future>(future: F) -> F {
     future
 }

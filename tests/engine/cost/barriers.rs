@@ -41,8 +41,8 @@ fn small_engine() -> Engine {
 #[test]
 fn a_park_after_a_stream_passes_one() {
     let (mut tx, mut rx) = Engine::new().channel();
-    tx.send(0).unwrap();
-    rx.recv().unwrap();
+    tx.send_batch(0..100).unwrap();
+    assert_eq!(read_all(&mut rx).len(), 100);
     let before = parts::heavy_barriers();
     park(rx.recv_async(), || tx.send(1).unwrap()).unwrap();
     assert_eq!(parts::heavy_barriers() - before, 1);
@@ -180,16 +180,54 @@ fn joins_pass_no_heavy_barrier_beside_eager_lanes() {
 }
 
 #[test]
-fn the_drop_of_a_receiver_passes_one_only_beside_a_live_sender() {
+fn the_drop_of_a_receiver_passes_one_only_beside_a_live_sender_of_many_messages() {
     for drive in [Drive::default(), Drive::manual(|| {})] {
         let engine = Engine::builder().drive(drive).build().unwrap();
         for is_sender_kept in [false, true] {
             let (mut tx, rx) = engine.channel();
-            tx.send(0).unwrap();
+            tx.send_batch(0..100).unwrap();
             let _tx = is_sender_kept.then_some(tx);
             let before = parts::heavy_barriers();
-            assert_eq!(rx.into_unread(), [0]);
+            assert!(rx.into_unread().into_iter().eq(0..100));
             assert_eq!(parts::heavy_barriers() - before, u64::from(is_sender_kept));
         }
     }
+}
+
+#[test]
+fn an_actor_with_a_short_life_passes_none() {
+    let engine = Engine::new();
+    // Its first message is there before it asks.
+    assert_no_heavy_barrier(|| {
+        let (mut handle, mut mailbox) = engine.channel();
+        handle.send(1).unwrap();
+        assert_eq!(read_all(&mut mailbox), [1]);
+        park(mailbox.recv_async(), || handle.send(2).unwrap()).unwrap();
+        drop(mailbox);
+    });
+    assert_no_heavy_barrier(|| {
+        let (handle, mut mailbox) = engine.channel();
+        let (mut own, shared) = (handle.new_lane(), handle.into_shared());
+        let (reply, answer) = engine.reply();
+        let (_, reply) = park(mailbox.recv_async(), || shared.send(Some(reply)).unwrap()).unwrap();
+        assert_eq!(park(answer, || reply.unwrap().send(7).unwrap()).unwrap().1, 7);
+
+        own.send(None).unwrap();
+        mailbox.close();
+        assert_eq!(read_all(&mut mailbox).len(), 1);
+        drop(mailbox);
+        assert!(own.send(None).is_err() && shared.send(None).is_err());
+    });
+}
+
+#[test]
+fn a_task_that_fills_a_new_lane_passes_none() {
+    let engine = Engine::builder().capacity(16).build().unwrap();
+    assert_no_heavy_barrier(|| {
+        let (mut tx, mut rx) = engine.channel();
+        for _ in 0..3 {
+            tx.send_batch(0..16).unwrap();
+            park(tx.reserve_async(), || assert_eq!(read_all(&mut rx).len(), 16)).map(drop).unwrap();
+        }
+    });
 }

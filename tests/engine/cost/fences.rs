@@ -15,7 +15,7 @@ fn park_briefly(rx: &mut Receiver<u64>) {
 #[test]
 fn a_sender_passes_fences_only_while_its_thread_parks_often() {
     let (mut tx, mut rx) = Engine::new().channel();
-    stream(&mut tx, &mut rx, 1);
+    stream(&mut tx, &mut rx, 100);
     assert!(!parts::passes_fences(&tx), "before a park");
     park_briefly(&mut rx);
     for _ in 0..STREAM / 100 {
@@ -48,6 +48,8 @@ fn a_receiver_passes_fences_only_while_its_sender_parks_often() {
     let (mut tx, mut rx) = Engine::builder().capacity(2).build().unwrap().channel();
     let park_at_full_lane = |tx: &mut Sender<u64>, rx: &mut Receiver<u64>| {
         tx.send_batch([1, 2]).unwrap();
+        // Before its messages have numbers, a task asks for fences at once.
+        tx.stamped().unwrap();
         let ((waker, wakes), mut sending) = (counter(), tx.send_async(3));
         poll_until_asleep(&mut sending, &waker);
         let before = wakes.count();

@@ -73,7 +73,8 @@ fn waits_go_on_when_a_sandbox_refuses_membarrier() {
         let (mut tx, mut rx) = engine.channel::<()>();
         let nothing = rx.recv_timeout(Duration::from_millis(1));
         assert!(matches!(nothing, Err(RecvTimeoutError::Timeout)), "{nothing:?}");
-        // The receiver of a new lane parks without a heavy barrier. Its sender does not.
+        // The receiver of a new lane parks without a heavy barrier. Its sender does not, in the middle of a run.
+        tx.send_stamped(()).unwrap();
         while tx.send_timeout((), Duration::from_millis(500)).is_ok() {}
         assert_eq!(parts::barrier_form(), "fence");
         exchange(2000..3000);
@@ -82,14 +83,14 @@ fn waits_go_on_when_a_sandbox_refuses_membarrier() {
     });
 }
 
-/// Goal: a destructor that is the first to meet the refusal does not panic. Method: a receiver leaves with a message
+/// Goal: a destructor that is the first to meet the refusal does not panic. Method: a receiver leaves with messages
 /// unread.
 #[test]
 fn receivers_leave_when_a_sandbox_refuses_membarrier() {
     in_own_process("driver::sandbox::receivers_leave_when_a_sandbox_refuses_membarrier", || {
         let engine = Engine::new();
         let (mut tx, rx) = engine.channel();
-        tx.send(1).unwrap();
+        tx.send_batch(0..100).unwrap();
         forbid_membarrier();
         drop(rx);
         assert_eq!(parts::barrier_form(), "fence");

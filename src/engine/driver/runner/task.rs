@@ -10,7 +10,8 @@
 //! thread, the receiver first asks to be polled again: the next task may send the message.
 //!
 //! **Dropped or forgotten waits.** Dropping a `TaskWait` takes the task off every list, and drops its waker. A
-//! forgotten one leaves a waker behind, which is woken once for nothing.
+//! forgotten one leaves a waker behind, which is woken once for nothing. On the short cut, the parker keeps the waker
+//! of a task of tokio from one wait to the next.
 
 use std::task::{Context, Poll, ready};
 
@@ -31,6 +32,8 @@ pub(crate) struct TaskWait {
     stage: u32,
     /// So many further waits park without a yield, since the last one was in vain.
     yields_to_skip: u8,
+    /// The waker owns the end that waits, so that end must not keep it.
+    pub(crate) is_owned_by_waker: bool,
     /// Where the task has parked, if it has.
     registration: Option<Registration>,
 }
@@ -80,7 +83,7 @@ impl Shard {
         cx: &Context<'_>,
     ) {
         task_wait.park_at(self, Some(parker));
-        parker.register_waker(cx.waker().clone());
+        parker.lend_waker(cx.waker(), || !task_wait.is_owned_by_waker && sync::may_keep_waker());
         // Pairs with the fences of all publishers: the task sees what they have published, or they see the waker. (A
         // publisher that finds the parker's word no longer EMPTY passes a barrier, too, as it takes a
         // read-modify-write.)
@@ -108,7 +111,7 @@ impl Shard {
     ///
     /// What the task waits for is likely to be done by the next task. This does not ask twice. It does not ask if the
     /// executor has several threads: an idle one could take the task over, which costs both more than a short park.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn yield_task_once(
         &self,
         task_wait: &mut TaskWait,
@@ -129,12 +132,13 @@ impl Shard {
     }
 
     /// Whether tasks of several threads wait in this engine. Most likely, these threads belong to one executor.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn has_many_threads(&self) -> bool {
         // Relaxed: a hint.
         self.engine.polling_thread.load(Relaxed) == MANY_THREADS || self.is_polled_elsewhere()
     }
 
+    #[inline(never)]
     fn is_polled_elsewhere(&self) -> bool {
         let current = sync::thread_id();
         // Relaxed, both: as above.
@@ -209,7 +213,8 @@ impl Shard {
 
     /// Whether a task with this policy asks to be polled again before it parks.
     fn may_yield(&self, policy: Policy) -> bool {
-        !(policy.is_locked || policy.is_single && self.has_many_threads()) && self.may_poll_again()
+        !(policy.is_locked || policy.has_short_cut && self.has_many_threads())
+            && self.may_poll_again()
     }
 
     /// Whether another poll can find something without a wake-up. Not with manual passes, or if no pass can run.
@@ -220,7 +225,7 @@ impl Shard {
 
 impl TaskWait {
     /// Whether the task was not woken since it parked. Then there is nothing to find.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn is_still_parked(&self, cx: &Context<'_>) -> bool {
         let registration = self.registration.as_ref().filter(|_| self.stage == PARKED);
         registration.is_some_and(|it| it.parker.is_registered_for(cx.waker()))
@@ -233,7 +238,7 @@ impl TaskWait {
     }
 
     /// Notes that the task parks at `parker`, or at a parker of this wait's own.
-    #[inline]
+    #[inline(always)]
     fn park_at(&mut self, shard: &Arc<Shard>, parker: Option<&Arc<Parker>>) -> &mut Registration {
         let is_same = |it: &Registration| parker.is_none_or(|to| Arc::ptr_eq(&it.parker, to));
         if !self.registration.as_ref().is_some_and(is_same) {
@@ -291,6 +296,12 @@ impl TaskWait {
         {
             trace.finish(false);
         }
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.parker.forget_waker();
     }
 }
 

@@ -115,7 +115,7 @@ impl GroupBacklog {
             let member = among.unwrap_or_else(|| state.members.keys())[nth];
             while let Some(call) = held(state, member) {
                 state.add_call(call);
-                reach_members(self.common.announce_slot_wait(state.records.end));
+                reach_members(self.common.announce_slot_wait(state.records.end, || false));
                 if held(state, member) == Some(call) {
                     return true;
                 }

@@ -5,6 +5,7 @@
 
 use crate::engine::lane::state::LaneState;
 use crate::engine::lane::state::stall::FENCED_MESSAGES;
+use crate::sync::YOUNG_MESSAGES;
 
 /// Whether the sender of one lane rings or passes fences for its receiver, and until when.
 ///
@@ -74,6 +75,12 @@ impl SenderFences {
     #[inline]
     pub(crate) fn are_unused(&self, granted: u64) -> bool {
         (1..granted).contains(&self.until)
+    }
+
+    /// Ends the fences as soon as the lane is no longer [young](LaneState::is_young). So an actor that finds its first
+    /// message at once still parks and ends without a heavy barrier.
+    pub(crate) fn end_after_youth(&mut self, lane: &LaneState, granted: u64) {
+        if lane.is_young() { self.until = YOUNG_MESSAGES } else { self.end(lane, granted) }
     }
 
     /// Takes the request for fences back, if there is one.

@@ -13,6 +13,10 @@
 //! heavy barrier. The sender takes its announcement back when it has not parked for a while. From then on the receiver
 //! reads nothing but one word that is seldom written.
 //!
+//! **Between two runs**, no announcement needs the heavy barrier. If no unread message has a number, the receiver frees
+//! its next slot only after a claim, and each claim passes a fence. A task finds a small lane like that when it has
+//! just filled it. So it asks for fences at once, before it yields and a claim numbers the lane.
+//!
 //! The writer of a group's lane announces nothing here. Its last look leaves a call (`lane/backlog/calls.rs`).
 //!
 //! A close of the engine that waits until the lane is read announces itself in the same word. So the receiver needs
@@ -131,8 +135,10 @@ impl SenderWaits {
 
 impl LaneState {
     /// Announces that the sender is about to park for free slots. True if a heavy barrier has to follow.
+    ///
+    /// `is_settled` says whether the lane's shard has handed out all numbers that it has claimed.
     #[inline]
-    pub(crate) fn announce_slot_wait(&self, tail: u64) -> bool {
+    pub(crate) fn announce_slot_wait(&self, tail: u64, is_settled: impl Fn() -> bool) -> bool {
         if self.is_of_group() {
             return false;
         }
@@ -144,7 +150,34 @@ impl LaneState {
         waits.change_for_slots(before, if is_frequent { OFTEN } else { SELDOM });
         // Relaxed: see its readers.
         waits.parked_at.store(tail, Relaxed);
-        before != OFTEN || !is_frequent
+        !(before == OFTEN && is_frequent || self.is_between_runs(is_settled))
+    }
+
+    /// Asks for fences if that takes no heavy barrier now. For a task that has found its lane full, and may park soon.
+    #[inline]
+    pub(crate) fn ask_for_fences_early(&self, tail: u64, is_settled: impl Fn() -> bool) {
+        let waits = self.waits();
+        let before = waits.for_slots();
+        if before != OFTEN {
+            self.note_wait();
+            waits.change_for_slots(before, OFTEN);
+            if !self.is_between_runs(is_settled) {
+                return waits.change_for_slots(OFTEN, before);
+            }
+        }
+        // Relaxed: see its readers.
+        waits.parked_at.store(tail, Relaxed);
+    }
+
+    /// Whether the receiver has read each message that has a number, so that it sees the caller's announcement.
+    fn is_between_runs(&self, is_settled: impl Fn() -> bool) -> bool {
+        if !self.has_bell() {
+            return false;
+        }
+        // Pairs with the fence after each claim: this thread sees the claim, or its receiver sees the announcement.
+        fence!("lane.stall.fence", SeqCst);
+        // The shard first: a pass hands a run out before it notes that in the lane.
+        is_settled() && self.numbered() <= self.head()
     }
 
     /// Has the receivers wake `waiters` when they may have read everything. A heavy barrier has to follow.

@@ -430,8 +430,7 @@ impl Endpoint {
     /// Has the receiver wake a merge from now on; with a key, it also rings the doorbell of the merge.
     pub(super) fn relay_to(&self, merge: &Arc<Parker>, key: Option<u32>) {
         // A change of the table comes before this, or finds the relay.
-        let _table = self.table.lock();
-        self.inbox.parker().relay_to(merge, key);
+        self.inbox.parker().relay_to(merge, key, self.table.lock());
     }
 }
 

@@ -38,7 +38,7 @@ impl<T: Send + 'static> RunReader<T> {
     pub(in crate::engine::receive) fn has_other_rung(&self) -> bool {
         // The receiver needs the inbox's cache line for each message. With one lane, it can do without the doorbell's.
         let may_have_others = self.inbox().has_had_two_lanes() || self.current.is_none();
-        may_have_others && self.parker.doorbell.has_rung(&self.rung)
+        may_have_others && self.parker.has_rung(&self.rung)
     }
 
     /// Whether only the current lane can have a message whose sender has not requested a pass.
@@ -135,7 +135,7 @@ impl<T: Send + 'static> RunReader<T> {
         each: &mut dyn FnMut(u32),
     ) -> bool {
         each(self.current_key());
-        self.parker.doorbell.peek(&self.rung, &mut *each);
+        self.parker.peek_rung(&self.rung, &mut *each);
         if self.has_had_bell {
             self.polled.keys().iter().copied().for_each(&mut *each);
         }
@@ -187,7 +187,7 @@ impl<T: Send + 'static> RunReader<T> {
             return None;
         }
         self.prefetch_for_claim();
-        self.parker.doorbell.take(&mut self.rung);
+        self.parker.take_rung(&mut self.rung);
         self.prefetch_rung_lanes();
         self.find_among_taken()
     }

@@ -47,7 +47,7 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Prepares to park without the runner, when the current run is consumed. False unless each lane has its wake-up
     /// flag.
-    #[inline]
+    #[inline(always)]
     pub(in crate::engine::receive) fn rely_on_flags(&mut self) -> bool {
         // A message that was lent and forgotten.
         self.release_slots();

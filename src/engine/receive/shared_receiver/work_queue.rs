@@ -63,6 +63,7 @@ pub(super) fn to_outcome<T>(outcome: Option<std::thread::Result<Outcome<T>>>) ->
 impl<T: Send + 'static> WorkQueue<T> {
     pub(super) fn new(mut receiver: Receiver<T>) -> Arc<Self> {
         receiver.waiter.restart();
+        receiver.waiter.task_wait.is_owned_by_waker = true;
         receiver.events.runs.release_slots();
         let jobs = receiver.follow_jobs();
         receiver.endpoint.share(jobs);

@@ -171,7 +171,11 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
             return Poll::Ready(Ok(()));
         }
         if !producer.is_closed() {
-            match ready!(self.shard.wait_as(form, &mut FreeSlots(producer), &mut waits.lane)) {
+            match ready!(self.shard.wait_as(
+                form,
+                &mut FreeSlots(producer, self.shard),
+                &mut waits.lane
+            )) {
                 Ok(()) if !producer.is_closed() => return Poll::Ready(Ok(())),
                 Err(Unfinished::Timeout) => return Poll::Ready(Err(Refusal::Full)),
                 Ok(()) | Err(Unfinished::Poisoned) => {}
