@@ -5,10 +5,32 @@ use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use super::error::Error;
-use crate::sync::{block_on, block_on_timeout};
+use crate::sync::{Polling, block_on, block_on_timeout};
 
 pub(super) fn now() -> Instant {
     Instant::now()
+}
+
+/// [Waits](poll_until_ready) for a message. Before it parks, the thread polls as a receiver of the engine does: an
+/// answer often comes sooner than a thread can sleep and wake up.
+pub(super) fn poll_for_message<T>(
+    timeout: Option<Duration>,
+    mut poll: impl FnMut(&Waker) -> Poll<Result<T, Error>>,
+) -> Result<T, Error> {
+    // A shorter wait would never find out that polling does not pay.
+    let has_time = timeout.is_none_or(|timeout| timeout > 2 * Polling::NETWORK_TIME);
+    let mut polling = has_time.then(Polling::over_network);
+    poll_until_ready(timeout, |waker| {
+        let result = poll(waker);
+        if result.is_ready() {
+            polling.take().into_iter().for_each(Polling::succeed);
+        } else if polling.as_mut().is_some_and(|polling| polling.pause(|| 0)) {
+            waker.wake_by_ref();
+        } else {
+            polling = None;
+        }
+        result
+    })
 }
 
 /// Polls until the result is ready, or until `timeout` has passed.

@@ -102,6 +102,10 @@ impl Builder {
             events,
         });
 
+        if thread.is_some() {
+            core.tasks.spawn(core.port.traffic.clone().follow());
+        }
+
         // From here on, the node ends with this value.
         let mut node = Node::new(core.clone(), thread);
         if let Some(state_dir) = state_dir {

@@ -17,6 +17,8 @@ use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
+use super::traffic::{Direction, Traffic};
+
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 pub(in crate::node) struct Port {
@@ -27,6 +29,7 @@ pub(in crate::node) struct Port {
     pollers: Lent<Pin<Box<dyn UdpPoller>>>,
     /// The tasks of quinn that have begun, each with its waker.
     drivers: Arc<Lent<(Task, Waker)>>,
+    pub(in crate::node) traffic: Arc<Traffic>,
 }
 
 /// A value that the port can take back.
@@ -56,7 +59,8 @@ impl<T> Lent<T> {
 impl Port {
     pub(in crate::node) fn new(socket: Arc<dyn AsyncUdpSocket>, runtime: Handle) -> Self {
         let socket = RwLock::new(Some(socket));
-        Self { runtime, socket, pollers: Lent::new(), drivers: Arc::new(Lent::new()) }
+        let (pollers, drivers) = (Lent::new(), Arc::new(Lent::new()));
+        Self { runtime, socket, pollers, drivers, traffic: Arc::default() }
     }
 
     /// Whether other threads surely run the node's tasks while this thread blocks.
@@ -142,6 +146,7 @@ impl AsyncUdpSocket for Port {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        self.traffic.note(Direction::Out);
         self.with(|socket| socket.try_send(transmit)).unwrap_or(Ok(()))
     }
 
@@ -151,7 +156,11 @@ impl AsyncUdpSocket for Port {
         buffers: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
-        self.with(|socket| socket.poll_recv(cx, buffers, meta)).unwrap_or(Poll::Pending)
+        let received = self.with(|socket| socket.poll_recv(cx, buffers, meta));
+        if let Some(Poll::Ready(_)) = received {
+            self.traffic.note(Direction::In);
+        }
+        received.unwrap_or(Poll::Pending)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

@@ -6,8 +6,7 @@ use tokio::sync::watch;
 
 use super::pool::WorkerHandle;
 use super::presence::Listener;
-use super::subscribe::Newcomer;
-use super::subscription::{Phase, Subscription};
+use super::subscription::{Newcomer, Phase, Subscription};
 use crate::node::peers::Peer;
 use crate::sync::Mutex;
 use crate::{Address, Progress, Receiver, Seq};

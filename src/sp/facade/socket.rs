@@ -15,7 +15,7 @@ use crate::sp::message::Message;
 use crate::sp::options::{ConfigOption, Options};
 use crate::sp::protocol::{ContextId, Kind, Sub};
 use crate::sp::stats::Stats;
-use crate::sp::wait::poll_until_ready;
+use crate::sp::wait::{poll_for_message, poll_until_ready};
 use crate::sync::{Budget, unique_id};
 
 /// Sends and receives messages by one protocol, over any number of endpoints.
@@ -440,7 +440,7 @@ impl Socket {
         }
         let timeout = timeout.or_else(|| self.shared.with(|core| core.step.options.recv_timeout));
         let mut receive = Receive::new(&self.shared, self.context);
-        poll_until_ready(timeout, |waker| receive.poll(waker))
+        poll_for_message(timeout, |waker| receive.poll(waker))
     }
 
     pub(super) fn poll_send(
