@@ -56,6 +56,9 @@ pub(crate) const ENGINE: Table = &[
     ("shared-tasks-64",     &[TokioMpsc]),
     ("mesh",                &[TokioMpsc, Tachyonix]),
     ("mesh-shared",         &[TokioMpsc]),
+    ("select",              &[TokioMpsc]),
+    ("ask",                 &[TokioMpsc]),
+    ("short-actors",        &[TokioMpsc]),
 ];
 
 #[rustfmt::skip]

@@ -2,8 +2,8 @@
 //! and end. [`thread_group`](crate::thread_group) does this for threads.
 //!
 //! The runtime has its own thread, so the caller can give up on a task that hangs: the run fails at
-//! its timeout. The runtime has neither timers nor network drivers, so that idle workers park as
-//! cheaply as possible.
+//! its timeout. The runtime has no network driver, and timers only on request, so that idle workers
+//! park as cheaply as possible.
 //!
 //! Until the start, all tasks yield to each other. By then, two workers run on two cores.
 
@@ -18,6 +18,7 @@ use tokio::sync::Barrier;
 use tokio::task::{JoinHandle, yield_now};
 
 use crate::failure::{Failure, Result};
+use crate::padding::padded;
 use crate::thread_group::{TimedResult, sum_up};
 
 /// The kind of runtime.
@@ -25,6 +26,8 @@ use crate::thread_group::{TimedResult, sum_up};
 pub(crate) enum RuntimeKind {
     /// tokio with two workers.
     TwoWorkers,
+    /// The same, with timers.
+    WithTimers,
     /// tokio's runtime for the current thread.
     OneThread,
 }
@@ -64,10 +67,13 @@ impl<R: Send + 'static> TaskGroup<R> {
     /// Prepares for `size` tasks that wait at the barrier. They start once all of them were spawned, after yielding
     /// for `spin_up`.
     pub(crate) fn new(size: usize, spin_up: Duration, runtime_kind: RuntimeKind) -> Result<Self> {
-        let runtime = match runtime_kind {
+        let runtime = padded(|| match runtime_kind {
             RuntimeKind::TwoWorkers => Builder::new_multi_thread().worker_threads(2).build(),
+            RuntimeKind::WithTimers => {
+                Builder::new_multi_thread().worker_threads(2).enable_time().build()
+            }
             RuntimeKind::OneThread => Builder::new_current_thread().build(),
-        };
+        });
         let start = TaskBarrier { all_there: Barrier::new(size), spin_up, at: OnceLock::new() };
         let runtime = runtime.map_err(Failure::Thread)?;
         Ok(Self { runtime, start: Arc::new(start), tasks: Vec::new() })

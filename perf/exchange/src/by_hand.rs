@@ -36,15 +36,18 @@ pub(crate) fn start(folder: &Path) -> Result<Service> {
     let (synced, batches) = bounded(64);
     let writer = thread::spawn(move || write(&input, &log, &synced));
     let matcher = thread::spawn(move || {
-        let mut book = Book::default();
+        let (mut book, mut updates) = (Book::default(), 0);
         for (seq, order) in (1..).zip(batches.into_iter().flatten()) {
             // A gateway ends with its last answer, and can miss later fills.
             book.apply(seq, order, &mut |output| match output {
                 Output::Report(gateway, report) => _ = reports[gateway].send(report).ok(),
-                Output::Update(update) => market.iter().for_each(|it| _ = it.try_send(update).ok()),
+                Output::Update(update) => {
+                    updates += 1;
+                    market.iter().for_each(|it| _ = it.send(update).ok());
+                }
             });
         }
-        writer.join().expect("no panic")
+        writer.join().expect("no panic").map(|()| updates)
     });
     Ok(Service { gateways, feeds, matcher })
 }

@@ -26,11 +26,11 @@ use load::Schedule;
 type Result<T = ()> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
 const METHOD: &str = "Four gateways send orders by `send_stamped`. The journal stores them in `Postcard`, and a \
-    matcher reads them, answers the gateways, and updates two feeds that may skip. The peer has crossbeam's channels, \
-    and a thread that numbers, writes and syncs the orders in batches, into a file that was filled with zeros before. \
-    It checks no message, and hands them to the matcher in memory. Each gateway has at most 1,024 orders without an \
-    answer. A latency lasts from when an order is due until its gateway has the answer. The orders come in bursts, \
-    and a run has those of 0.4 s, or 400,000.";
+    matcher reads them, answers the gateways, and updates two feeds, for which it waits. The peer has crossbeam's \
+    channels, and a thread that numbers, writes and syncs the orders in batches, into a file that was filled with \
+    zeros before. It checks no message, and hands them to the matcher in memory. Each gateway has at most 1,024 orders \
+    without an answer. A latency lasts from when an order is due until its gateway has the answer. The orders come in \
+    bursts, and a run has those of 0.4 s, or 400,000.";
 
 /// A gateway has at most so many orders without an answer. So no queue of [`CAPACITY`] is ever full of them.
 const WINDOW: usize = 1024;
@@ -47,6 +47,8 @@ const ROWS: [(&str, Option<f64>); 4] = [
     ("500,000 orders/s, median latency, µs", Some(5e5)),
 ];
 
+const FEED_SHARE: &str = "a flood, updates that the feeds get, %";
+
 type Start = fn(&Path) -> Result<Service>;
 
 const CONTENDERS: [(&str, Start); 2] =
@@ -56,7 +58,15 @@ const CONTENDERS: [(&str, Start); 2] =
 struct Service {
     gateways: Vec<Gateway>,
     feeds: Vec<Box<dyn Iterator<Item = Update> + Send>>,
-    matcher: JoinHandle<Result>,
+    /// Returns how many updates it has sent to each feed.
+    matcher: JoinHandle<Result<usize>>,
+}
+
+struct Run {
+    took: Duration,
+    latencies: Vec<Duration>,
+    /// How many of the updates the feeds have got, in percent.
+    feed_share: f64,
 }
 
 struct Gateway {
@@ -94,22 +104,24 @@ impl Gateway {
     }
 }
 
-/// Offers the load. Returns the time for all of it, and the latency of each order.
-fn run(service: Service, load: &Schedule) -> Result<(Duration, Vec<Duration>)> {
+/// Offers the load.
+fn run(service: Service, load: &Schedule) -> Result<Run> {
     let Service { gateways, feeds, matcher } = service;
     let began = Instant::now();
-    let latencies: Result<Vec<_>> = thread::scope(|scope| {
-        for feed in feeds {
-            // A feed notes when each update has come.
-            scope.spawn(move || feed.for_each(|update| _ = black_box((update, began.elapsed()))));
-        }
+    let (latencies, received): (Result<Vec<_>>, usize) = thread::scope(|scope| {
+        // A feed notes when each update has come.
+        let note = move |update: &Update| _ = black_box((*update, began.elapsed()));
+        let feeds = feeds.into_iter().map(|feed| scope.spawn(move || feed.inspect(note).count()));
+        let feeds = Vec::from_iter(feeds);
         let threads = gateways.into_iter().zip(load);
         let threads = threads.map(|(it, orders)| scope.spawn(move || it.drive(orders, began)));
-        Vec::from_iter(threads).into_iter().map(|it| it.join().expect("no panic")).collect()
+        let latencies = Vec::from_iter(threads).into_iter().map(|it| it.join().expect("no panic"));
+        (latencies.collect(), feeds.into_iter().map(|it| it.join().expect("no panic")).sum())
     });
     let took = began.elapsed();
-    matcher.join().expect("no panic")?;
-    Ok((took, latencies?.concat()))
+    let sent = FEEDS * matcher.join().expect("no panic")?;
+    let feed_share = 100.0 * received as f64 / sent as f64;
+    Ok(Run { took, latencies: latencies?.concat(), feed_share })
 }
 
 fn main() -> Result {
@@ -130,13 +142,17 @@ fn main() -> Result {
             for (name, start) in gauge::in_turn(round, CONTENDERS.len()).map(|it| CONTENDERS[it]) {
                 let folder = tempfile::tempdir_in(&disk)?;
                 let (result, line_ns) = probe.around(|| run(start(folder.path())?, load));
-                let (took, latencies) = result?;
+                let Run { took, latencies, feed_share } = result?;
                 let micros = latencies.iter().map(|it| it.as_secs_f64() * 1e6);
                 let (better, value) = match rate {
                     None => (Better::More, latencies.len() as f64 / took.as_secs_f64()),
                     Some(_) => (Better::Less, gauge::median(micros)),
                 };
                 tally.add(Measure { what, better }, name, Sample { value, line_ns: Some(line_ns) });
+                if rate.is_none() {
+                    let share = Sample { value: feed_share, line_ns: Some(line_ns) };
+                    tally.add(Measure { what: FEED_SHARE, better: Better::More }, name, share);
+                }
             }
         }
     }

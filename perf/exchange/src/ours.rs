@@ -1,4 +1,4 @@
-//! The service on mainspring, as the manual has it.
+//! The service on mainspring, as the manual has it, but with feeds that skip nothing.
 
 use std::path::Path;
 use std::thread;
@@ -25,21 +25,25 @@ pub(crate) fn start(folder: &Path) -> Result<Service> {
         });
     }
     let market = engine.group();
-    let feed = |_| Box::new(market.subscribe_skipping().into_iter().map(|(_, it)| it)) as _;
+    let feed = |_| Box::new(market.subscribe().into_iter().map(|(_, it)| it)) as _;
     let (feeds, mut market) = ((0..FEEDS).map(feed).collect(), market.broadcaster());
 
     let mut entries = journal.read_after(Seq::ZERO)?;
     let matcher = thread::spawn(move || {
-        let mut book = Book::default();
+        let (mut book, mut updates) = (Book::default(), 0);
         while let Some(entry) = entries.recv()? {
             let Record::Message(order) = entry.record else { continue };
             // A gateway ends with its last answer, and can miss later fills.
             book.apply(entry.seq.get(), order, &mut |output| match output {
                 Output::Report(gateway, report) => _ = reports[gateway].send(report).ok(),
-                Output::Update(update) => _ = market.send(update).ok(),
+                Output::Update(update) => {
+                    updates += 1;
+                    market.send(update).ok();
+                }
             });
         }
-        Ok(journal.close().map(drop)?)
+        journal.close()?;
+        Ok(updates)
     });
     Ok(Service { gateways, feeds, matcher })
 }

@@ -1,7 +1,7 @@
-//! Single messages between tasks, through merges, shared receivers and broadcasts.
+//! Single messages between tasks, through merges, replies, shared receivers and broadcasts.
 //!
 //! ```text
-//!  merge_tasks             workers                  chat
+//!  merge_tasks, select     workers                  chat
 //!   C ─┬▶ r ─┬▶ A ─▶ C      C ─▶ r ─┬▶ W ─┬▶ C       M ◀─┬─▶ M
 //!      └▶ r ─┘                      └▶ W ─┘          M ◀─┴─▶ M
 //! ```
@@ -9,19 +9,24 @@
 //! Each scenario has [`COPIES`] of its drawing. One message at a time is on its way in each, so most tasks are parked.
 
 use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
 
 use super::{Load, flow, per};
 use crate::contenders::actors::{TaskBroadcast, TaskMerge, TaskQueue};
-use crate::contenders::tasks::{TaskReceiver, TaskSender};
-use crate::failure::Result;
+use crate::contenders::tasks::{TaskAnswer, TaskReceiver, TaskReply, TaskSender, Tasks};
+use crate::failure::{Failure, Result, check};
 use crate::message::{Expected, values};
-use crate::task_group::{RuntimeKind::TwoWorkers, TaskGroup};
+use crate::task_group::RuntimeKind::{TwoWorkers, WithTimers};
+use crate::task_group::TaskGroup;
 use crate::thread_group::Timed;
 
 /// The number of clients, or of chat rooms.
 const COPIES: usize = 20;
 const WORKERS: usize = 4;
 const ROOM_SIZE: usize = 8;
+const CALLERS: usize = 100;
+const TICK: Duration = Duration::from_millis(5);
 
 /// An actor reads two channels. Its client asks on each in turn, and waits for the answer.
 pub(super) fn merge_tasks<C: TaskMerge>(load: &Load) -> Result<f64> {
@@ -34,6 +39,86 @@ pub(super) fn merge_tasks<C: TaskMerge>(load: &Load) -> Result<f64> {
         spawn_client(&mut tasks, requests, at_client, values(client, each));
     }
     join(tasks, each, load)
+}
+
+/// The same with a `select!`, which also has a timer.
+pub(super) fn select<C: Tasks>(load: &Load) -> Result<f64> {
+    let load = &load.with_capacity(32);
+    let (contender, each) = (C::open(load)?, load.messages_each(COPIES));
+    let mut tasks = TaskGroup::new(COPIES, load.spin_up, WithTimers)?;
+    for client in 0..COPIES {
+        let [(to_left, mut left), (to_right, mut right), (mut answers, at_client)] =
+            [(); 3].map(|()| contender.mpsc::<u64>(load));
+        tasks.spawn(async move |_| {
+            let mut timer = tokio::time::interval(TICK);
+            loop {
+                let request = tokio::select! {
+                    request = left.recv() => request,
+                    request = right.recv() => request,
+                    _ = timer.tick() => continue,
+                };
+                let Ok(request) = request else { return Ok(Timed::unmeasured(())) };
+                answers.send(request).await?;
+            }
+        });
+        spawn_client(&mut tasks, [to_left, to_right], at_client, values(client, each));
+    }
+    join(tasks, each, load)
+}
+
+/// Many callers share a handle to one actor. Each request carries its reply.
+pub(super) fn callers<C: Tasks + Send + Sync + 'static>(load: &Load) -> Result<f64> {
+    let load = &load.with_capacity(128);
+    let (contender, each) = (Arc::new(C::open(load)?), load.messages_each(CALLERS));
+    let mut tasks = TaskGroup::new(CALLERS, load.spin_up, TwoWorkers)?;
+    let (handle, mut mailbox) = contender.shared(load);
+    for mut handle in vec![handle; CALLERS] {
+        let contender = contender.clone();
+        tasks.spawn(async move |start| {
+            let began = start.wait().await;
+            for question in 0..each {
+                let (reply, answer) = contender.reply();
+                handle.send((question, reply)).await?;
+                check("answer", question, answer.wait().await?)?;
+            }
+            Ok(Timed::until_now(began, ()))
+        });
+    }
+    tasks.spawn(async move |_| {
+        while let Ok((question, reply)) = mailbox.recv().await {
+            reply.send(question)?;
+        }
+        Ok(Timed::unmeasured(()))
+    });
+    let (took, _) = tasks.join(load.timeout())?;
+    Ok(per(took, each * CALLERS as u64))
+}
+
+/// One task starts an actor after the other. It asks the actor once, stops it, and waits for its end.
+pub(super) fn short_actors<C: Tasks + Send + Sync + 'static>(load: &Load) -> Result<f64> {
+    let load = load.with_capacity(16);
+    let (contender, actors, timeout) = (C::open(&load)?, load.messages_each(1), load.timeout());
+    let mut tasks = TaskGroup::new(1, load.spin_up, TwoWorkers)?;
+    tasks.spawn(async move |start| {
+        let began = start.wait().await;
+        for question in 0..actors {
+            let (mut handle, mut mailbox) = contender.shared(&load);
+            let (reply, answer) = contender.reply();
+            handle.send(Some(reply)).await?;
+            let actor = tokio::spawn(async move {
+                while let Some(reply) = mailbox.recv().await? {
+                    reply.send(question)?;
+                }
+                Result::<()>::Ok(())
+            });
+            check("answer", question, answer.wait().await?)?;
+            handle.send(None).await?;
+            actor.await.map_err(|_| Failure::Died)??;
+        }
+        Ok(Timed::until_now(began, ()))
+    });
+    let (took, _) = tasks.join(timeout)?;
+    Ok(per(took, actors))
 }
 
 /// Workers share a receiver of jobs, and a sender of answers. Their client waits for one job after the other.

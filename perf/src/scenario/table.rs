@@ -3,7 +3,7 @@
 //! Only the combinations in this table are compiled. The parameters of a scenario are values, so two
 //! rows with one function share their machine code.
 
-use super::actors::{chat, merge_tasks, workers};
+use super::actors::{callers, chat, merge_tasks, select, short_actors, workers};
 #[cfg(target_os = "linux")]
 use super::bystander::bystander;
 use super::disturbed::{beside_clock, churn, visits};
@@ -179,6 +179,12 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(shared_tasks(64): TokioMpsc)),
     threads("mesh", 300_000, "a token hops between 13 tasks, in 20 graphs", runs!(mesh(Lanes): TokioMpsc Tachyonix)),
     threads("mesh-shared", 300_000, "with a `SharedSender` to each task", runs!(mesh(Shared): TokioMpsc)),
+    threads("select", 100_000, "20 tasks each ask an actor with a `select!` of two channels and a timer",
+        runs!(select(): TokioMpsc)),
+    threads("ask", 100_000, "100 tasks ask one actor through a `SharedSender`; the peer's reply is a oneshot",
+        runs!(callers(): TokioMpsc)),
+    threads("short-actors", 20_000, "spawn a task with a mailbox, ask it once, and stop it",
+        runs!(short_actors(): TokioMpsc)),
     threads("merge-tasks", 100_000, "20 tasks each ask an actor that reads two channels",
         runs!(merge_tasks(): TokioMpsc)),
     threads("gateway-tasks", 200_000, "four tasks stamp into one merge; the peer has a `select!`",
