@@ -71,12 +71,18 @@ pub(super) fn diamond<C: Diamond>(load: &Load) -> Result<f64> {
     let mut threads = ThreadGroup::new(1 + receivers.len(), load.spin_up);
     flow::spawn_sender(&mut threads, sender, values, load)?;
     for mut receiver in receivers {
-        match load.batch {
-            1 => flow::spawn_receiver(&mut threads, receiver, 0, expected, load)?,
-            batch => threads.spawn("stage", move |barrier| {
-                barrier.measure(|| read(&mut receiver, expected, batch))
-            })?,
-        }
+        let batch = load.batch;
+        threads.spawn("stage", move |barrier| {
+            barrier.measure(|| {
+                match batch {
+                    1 => flow::receive(&mut receiver, expected, batch)?,
+                    _ => read(&mut receiver, expected, batch)?,
+                }
+                // This finishes the last message. A drop would lose it for the receiver behind.
+                receiver.try_recv();
+                Ok(())
+            })
+        })?;
     }
     flow::join(threads, expected.count, load)
 }
