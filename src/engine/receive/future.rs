@@ -226,6 +226,7 @@ impl<T: Send + 'static> Receiver<T> {
     #[inline(never)]
     fn poll_any(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
         let Self { waiter, events, .. } = self;
+        events.runs.is_of_task = true;
         waiter.poll_message(events, cx)
     }
 

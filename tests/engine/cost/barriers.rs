@@ -7,7 +7,7 @@ use std::pin::pin;
 use mainspring::{Drive, Engine, Event, Merge, Seq, parts};
 
 use crate::support::channels::read_all;
-use crate::support::executors::{counter, poll_once, poll_until_asleep};
+use crate::support::executors::{block_on, counter, poll_once, poll_until_asleep};
 use crate::support::lanes::lanes;
 
 /// Parks a future, and checks that `end_wait` wakes it and makes it ready.
@@ -201,7 +201,7 @@ fn an_actor_with_a_short_life_passes_none() {
     assert_no_heavy_barrier(|| {
         let (mut handle, mut mailbox) = engine.channel();
         handle.send(1).unwrap();
-        assert_eq!(read_all(&mut mailbox), [1]);
+        assert_eq!(block_on(mailbox.recv_async()).unwrap().1, 1);
         park(mailbox.recv_async(), || handle.send(2).unwrap()).unwrap();
         drop(mailbox);
     });
@@ -227,7 +227,8 @@ fn a_task_that_fills_a_new_lane_passes_none() {
         let (mut tx, mut rx) = engine.channel();
         for _ in 0..3 {
             tx.send_batch(0..16).unwrap();
-            park(tx.reserve_async(), || assert_eq!(read_all(&mut rx).len(), 16)).map(drop).unwrap();
+            let read = || (0..16).for_each(|_| _ = block_on(rx.recv_async()).unwrap());
+            park(tx.reserve_async(), read).map(drop).unwrap();
         }
     });
 }

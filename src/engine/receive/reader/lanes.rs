@@ -105,7 +105,9 @@ impl<T: Send + 'static> RunReader<T> {
 
         // The receiver reads the tail of its only lane anyway. Rings are then of use only for parks.
         if is_only && lane.fences.has_bell && self.inbox.park_count() == 0 {
-            lane.with_fences(SenderFences::end_after_youth);
+            let end =
+                if self.is_of_task { SenderFences::end_after_youth } else { SenderFences::end };
+            lane.with_fences(end);
         }
         lane
     }
