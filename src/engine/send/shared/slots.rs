@@ -161,7 +161,7 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
 
     /// Sends a value into the only slot, if the call has that. Never waits for the holder of the shard.
     pub(super) fn try_send(&mut self, value: T) -> Result<Result<(), SendError<T>>, T> {
-        let state = self.queue.lock_at_full_lane();
+        let state = self.queue.lock();
         if self.place.as_ref().is_some_and(|it| it.number > state.served()) {
             return Err(value);
         }

@@ -17,7 +17,7 @@ use std::ops::{Deref, DerefMut};
 
 use super::SharedQueue;
 use crate::engine::send::shared::state::QueueState;
-use crate::sync::{Arc, FULL_LANE_PAUSES, Ordering::Relaxed, SpinGuard, pause};
+use crate::sync::{Arc, Ordering::Relaxed, SpinGuard};
 
 /// The locked state of a queue.
 pub(in crate::engine::send::shared) struct Locked<'a, T: Send + 'static> {
@@ -33,17 +33,6 @@ impl<T: Send + 'static> SharedQueue<T> {
     #[inline(always)]
     pub(in crate::engine::send::shared) fn lock(self: &Arc<Self>) -> Locked<'_, T> {
         Locked { state: self.state.lock(), flush: FlushIfLeft(Some(self)) }
-    }
-
-    /// Takes the lock for a task at a full lane. If another thread holds it, this leaves it to that thread for several
-    /// messages. Otherwise the two would pass the cache lines of the queue back and forth for each.
-    #[inline]
-    pub(in crate::engine::send::shared) fn lock_at_full_lane(self: &Arc<Self>) -> Locked<'_, T> {
-        let state = self.state.try_lock().unwrap_or_else(|| {
-            (0..FULL_LANE_PAUSES).for_each(|_| pause());
-            self.state.lock()
-        });
-        Locked { state, flush: FlushIfLeft(Some(self)) }
     }
 
     /// Takes the lock for a flush. None if the holder of the lock flushes instead.
