@@ -37,6 +37,22 @@ fn expect_gap(event: Result<Event<u64>, TryRecvError>) -> (Seq, u64) {
 }
 
 #[test]
+fn a_former_member_loses_nothing_for_a_lane_that_it_does_not_read() {
+    let (engine, quotes) = group_of(4, 64);
+    let (mut slow_feed, mut fast_feed) = (quotes.broadcaster(), quotes.broadcaster());
+    let _stuck = quotes.subscribe_skipping();
+    send_all(&mut slow_feed, 0..1);
+    let mut former = quotes.subscribe_skipping();
+    send_all(&mut slow_feed, 1..4);
+    assert!(quotes.leave(&former.address()));
+    engine.run_until_idle();
+
+    send_all(&mut fast_feed, 10..15);
+    send_all(&mut slow_feed, 4..5);
+    assert_eq!(read_all(&mut former), [1, 2, 3]);
+}
+
+#[test]
 fn a_member_that_does_not_read_keeps_the_newest_half() {
     for (capacity, inbox) in [(1, 1), (2, 64), (64, 1), (64, 8), (64, 1_024)] {
         for has_desk in [false, true] {

@@ -150,7 +150,7 @@ impl GroupBacklog {
         }
         self.limit_loss(lost_before.max(kept_from));
         members.for_each_mut(|_, member| {
-            if member.cursor.head().0 <= oldest {
+            if member.hold(lane).is_some_and(|hold| hold.index <= oldest) {
                 member.lapped_until = records.end;
             }
         });
