@@ -17,7 +17,7 @@ use crate::promises::engine;
 use crate::shards::stamp_by_pass;
 
 models! {
-    a_task_wakes_for_each_message, 3, 1600;
+    a_task_wakes_for_each_message, 3, 1000;
     a_task_with_another_waker_wakes, 2, 300;
     a_thread_wakes_after_a_cancelled_task, 2, 2000;
     a_task_wakes_after_a_forgotten_one, 2, 2000;

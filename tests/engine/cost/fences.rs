@@ -71,6 +71,21 @@ fn a_receiver_passes_fences_only_while_its_sender_parks_often() {
 }
 
 #[test]
+fn a_task_at_a_full_lane_passes_a_heavy_barrier_only_within_a_run() {
+    for has_run in [false, true] {
+        let (mut tx, mut rx) = Engine::builder().capacity(2).build().unwrap().channel();
+        stream(&mut tx, &mut rx, STREAM);
+        tx.send_batch([1, 2]).unwrap();
+        if has_run {
+            tx.stamped().unwrap();
+        }
+        let before = parts::heavy_barriers();
+        poll_until_asleep(&mut tx.send_async(3), Waker::noop());
+        assert_eq!(parts::heavy_barriers() - before, u64::from(has_run));
+    }
+}
+
+#[test]
 fn a_broadcaster_passes_fences_only_in_streams_that_may_be_short() {
     let group = Engine::new().group::<u64>();
     let (mut members, mut tx) = ([group.subscribe(), group.subscribe()], group.broadcaster());

@@ -1,8 +1,10 @@
 //! A receiver keeps a waker between its waits only where that keeps no task alive.
 
+use std::mem::ManuallyDrop;
 use std::sync::Arc;
+use std::task::Waker;
 
-use mainspring::{Engine, Receiver, Sender};
+use mainspring::{Engine, Merge, Receiver, Sender};
 
 use crate::support::executors::{counter, poll_once, poll_until_asleep};
 
@@ -23,6 +25,34 @@ fn count_kept_wakers() -> [usize; 2] {
     let kept = Arc::strong_count(&wakes) - before;
     drop(rx);
     [kept, Arc::strong_count(&wakes) - before]
+}
+
+#[test]
+fn a_sender_that_takes_the_waker_of_a_forgotten_future_has_rung_all_the_same() {
+    let (mut first, mut rx) = Engine::new().channel();
+    let mut second = first.new_lane();
+    for message in 0..8 {
+        let mut receiving = ManuallyDrop::new(rx.recv_async());
+        poll_until_asleep(&mut *receiving, Waker::noop());
+        [&mut first, &mut second][message % 2].send(message).unwrap();
+        assert_eq!(rx.try_recv().unwrap().1, message);
+    }
+}
+
+#[test]
+fn the_waker_of_a_forgotten_future_hides_no_message_from_a_merge() {
+    let (mut tx, mut rx) = Engine::new().channel();
+    tx.send(0).unwrap();
+    rx.try_recv().unwrap();
+    poll_until_asleep(&mut *ManuallyDrop::new(rx.recv_async()), Waker::noop());
+
+    let mut merge = Merge::new([rx.unordered()]).unwrap();
+    let ((waker, wakes), mut receiving) = (counter(), merge.recv_async());
+    poll_until_asleep(&mut receiving, &waker);
+    let before = wakes.count();
+    tx.send(1).unwrap();
+    assert_eq!(wakes.count(), before + 1);
+    assert!(poll_once(&mut receiving, &waker).is_ready());
 }
 
 /// Such an executor may free an abandoned task, and its receiver, with the task's last waker.
