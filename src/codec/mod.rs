@@ -8,6 +8,7 @@
 //! | `tuples` | whether a tuple with omitted fields keeps its value |
 //! | `survey`, `observed` | what a reader notes of tuples; how the reader of JSON does that |
 //! | `named` | the trait for codecs, postcard and JSON |
+//! | `skipping` | the fields of a journal's JSON that its type does not know |
 
 pub(crate) mod compact;
 pub(crate) mod depth;
@@ -15,6 +16,8 @@ pub(crate) mod error;
 pub(crate) mod message;
 pub(crate) mod named;
 mod observed;
+#[cfg(all(feature = "journal", unix))]
+pub(crate) mod skipping;
 pub(crate) mod survey;
 pub(crate) mod tokens;
 pub(crate) mod tuples;

@@ -1,6 +1,8 @@
 //! The codecs that a topic or a journal can name.
 
 use super::compact::{self, Fit, Shape};
+#[cfg(all(feature = "journal", unix))]
+use super::compact::{Description, Findings};
 use super::error::{Error, Result};
 use super::message::Message;
 use super::observed;
@@ -15,8 +17,8 @@ pub(crate) type AnyError = Box<dyn std::error::Error + Send + Sync>;
 /// Turns the messages of a topic or a journal into bytes, and back. [Codecs](crate::manual::codecs) has an example.
 ///
 /// In a topic, an error or a panic makes one message undelivered, and the next ones pass. A [journal](crate::journal)
-/// records a topic's refused message as a gap, and ends if the message came from another input. Its readers cannot get
-/// past a record that fails to decode. A codec for a recursive type must limit the depth itself.
+/// records a refused message as a gap, and ends at a panic. Its readers cannot get past a record that fails to decode.
+/// A codec for a recursive type must limit the depth itself.
 pub trait Codec<T>: Send + Sync + 'static {
     /// Returns the name that two nodes compare, and that a journal stores. It has 1 to 255 bytes.
     fn name(&self) -> &str;
@@ -42,8 +44,28 @@ pub trait Codec<T>: Send + Sync + 'static {
     }
 
     /// Returns a description of `T` for a journal to store, if the bytes of a message have neither names nor types.
+    #[cfg(all(feature = "journal", unix))]
     #[doc(hidden)]
-    fn layout(&self) -> Option<String> {
+    fn describe(&self) -> Option<Description> {
+        None
+    }
+
+    /// Decodes a message, and adds what that shows of `T` to the result of `describe`.
+    #[cfg(all(feature = "journal", unix))]
+    #[doc(hidden)]
+    fn decode_describing(
+        &self,
+        bytes: &[u8],
+        _: &mut Description,
+        _: &mut Findings,
+    ) -> Result<T, AnyError> {
+        self.decode(bytes)
+    }
+
+    /// Returns a codec for the readers of a journal, if those have to refuse more than this one does.
+    #[cfg(all(feature = "journal", unix))]
+    #[doc(hidden)]
+    fn for_replay(&self) -> Option<Box<dyn Codec<T>>> {
         None
     }
 }
@@ -99,8 +121,19 @@ impl<T: Message> Codec<T> for Postcard {
     }
 
     #[cfg(all(feature = "journal", unix))]
-    fn layout(&self) -> Option<String> {
-        compact::layout::<T>()
+    fn describe(&self) -> Option<Description> {
+        Some(Description::of::<T>())
+    }
+
+    #[cfg(all(feature = "journal", unix))]
+    fn decode_describing(
+        &self,
+        bytes: &[u8],
+        description: &mut Description,
+        findings: &mut Findings,
+    ) -> Result<T, AnyError> {
+        // Bytes may be left over for a good reason.
+        description.read(bytes, findings).or_else(|_| self.decode(bytes))
     }
 }
 
@@ -145,14 +178,22 @@ impl<T: Message> Codec<T> for ShapedPostcard {
     }
 
     #[cfg(all(feature = "journal", unix))]
-    fn layout(&self) -> Option<String> {
-        compact::layout::<T>()
+    fn decode_describing(
+        &self,
+        bytes: &[u8],
+        description: &mut Description,
+        findings: &mut Findings,
+    ) -> Result<T, AnyError> {
+        Postcard.decode_describing(bytes, description, findings)
     }
 }
 
 /// The codec named `json`: a message is one line of JSON, as the commands `publish` and `subscribe` pass it on.
 ///
 /// It refuses a message that JSON would change, such as one with NaN or `Some(None)`.
+///
+/// The reader of a journal refuses a record with a field that its type neither reads nor writes: a renamed field would
+/// lose its value. Give the field an `alias`, or have the codec skip it. A topic ignores unknown fields.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Json;
 
@@ -175,6 +216,11 @@ impl<T: Message> Codec<T> for Json {
 
     fn decode(&self, bytes: &[u8]) -> Result<T, AnyError> {
         Ok(serde_json::from_slice(bytes)?)
+    }
+
+    #[cfg(all(feature = "journal", unix))]
+    fn for_replay(&self) -> Option<Box<dyn Codec<T>>> {
+        Some(Box::new(self.skipping::<&str>([])))
     }
 }
 

@@ -65,13 +65,23 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Observed<'_, D> {
     type Error = D::Error;
 
     requests! {
-        deserialize_any() deserialize_ignored_any() deserialize_identifier() deserialize_bool()
+        deserialize_identifier() deserialize_bool()
         deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64() deserialize_u128()
         deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64() deserialize_i128()
         deserialize_f32() deserialize_f64() deserialize_char() deserialize_str() deserialize_string()
         deserialize_bytes() deserialize_byte_buf() deserialize_option() deserialize_seq() deserialize_map()
         deserialize_unit() deserialize_unit_struct(name: Name) deserialize_newtype_struct(name: Name)
         deserialize_struct(name: Name, fields: Names) deserialize_enum(name: Name, variants: Names)
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.observer.0.may_have_ignored.set(true);
+        self.inner.deserialize_any(self.observer.visitor(visitor))
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.observer.0.may_have_ignored.set(true);
+        self.inner.deserialize_ignored_any(self.observer.visitor(visitor))
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(

@@ -20,6 +20,8 @@ pub(crate) struct Survey {
     pub(super) unfilled: RefCell<Vec<Unfilled>>,
     /// The tuple of the trial has refused to be shortened.
     pub(super) has_refused: Cell<bool>,
+    /// The type has ignored a value, or has taken one of any kind, which it may then have ignored.
+    pub(super) may_have_ignored: Cell<bool>,
 }
 
 /// What a reading does to each tuple of one type.

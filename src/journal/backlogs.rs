@@ -32,6 +32,9 @@ const MARK_BYTES: u64 = 4 << 20;
 /// The oldest marks are forgotten. Their records then count as those of an earlier run.
 const MARKS_MAX: usize = 1 << 16;
 
+/// The dropped readers are counted under so many names.
+const DROPPED_NAMES_MAX: usize = 64;
+
 /// The records that a new head adds to the one before.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Added {
@@ -62,6 +65,7 @@ struct State {
     end: Option<Mark>,
     readers: BTreeMap<u64, Registered>,
     last_id: u64,
+    dropped: BTreeMap<Box<str>, u64>,
     /// The limits of the readers that have one, by their ids.
     limits: BTreeMap<u64, u64>,
     ticks_requested: u64,
@@ -94,6 +98,8 @@ struct Origin {
 #[derive(Default)]
 struct Applied {
     seq: AtomicU64,
+    /// The last entry that the reader has returned, and may still be applying.
+    returned: AtomicU64,
     /// The applied entries behind the base.
     count: AtomicU64,
     /// The time of the next record, if there is one.
@@ -154,6 +160,7 @@ impl Backlogs {
         let next_time = next_time.unwrap_or(now);
         let applied = Arc::new(CachePadded::new(Applied {
             seq: after.get().into(),
+            returned: after.get().into(),
             count: 0.into(),
             next_time: AtomicU64::new(Time::from(next_time).into()),
         }));
@@ -207,6 +214,27 @@ impl Backlogs {
             }
         };
         state.readers.iter().map(report).collect()
+    }
+
+    pub(super) fn dropped(&self) -> BTreeMap<Box<str>, u64> {
+        self.state.lock().dropped.clone()
+    }
+
+    /// Returns how far a prune may go that aims at this number. Warns of the reader that holds it back.
+    pub(super) fn limit_prune(&self, up_to: Seq) -> Seq {
+        let state = self.state.lock();
+        let readers = state.readers.iter();
+        let slowest = readers.map(|(id, it)| (it.applied.returned.load(Relaxed), *id)).min();
+        let Some((returned, id)) = slowest.filter(|(seq, _)| *seq < up_to.get()) else {
+            return up_to;
+        };
+        let name = state.readers[&id].name.clone().unwrap_or_default();
+        drop(state);
+        log!(
+            WARN, reader = id, name = name.escape_debug(), at = returned, up_to = up_to;
+            "a prune stops in front of a reader that is behind"
+        );
+        returned.into()
     }
 
     /// Returns how many further records the writer may take, after it has taken so many records and ticks.
@@ -286,7 +314,7 @@ fn warn_of_hold(state: &mut MutexGuard<'_, State>, records: u64) {
     }
 }
 
-/// A reader's own end of its backlog. Its drop removes the reader from the statistics, and ends its hold.
+/// A reader's own end of its backlog. Its drop ends the reader's holds, and counts a named one as dropped.
 pub(super) struct Backlog {
     all: Arc<Backlogs>,
     id: u64,
@@ -301,6 +329,16 @@ impl Backlog {
     pub(super) fn set_name(&self, name: Box<str>) {
         let mut state = self.all.state.lock();
         state.readers.get_mut(&self.id).expect("only the drop removes it").name = Some(name);
+    }
+
+    /// Ends the reader as it should end.
+    pub(super) fn retire(self) {
+        self.all.state.lock().readers.entry(self.id).and_modify(|it| it.name = None);
+    }
+
+    #[inline]
+    pub(super) fn note_returned(&self, seq: Seq) {
+        self.applied.returned.store(seq.get(), Relaxed);
     }
 
     pub(super) fn set_limit(&mut self, records: u64) {
@@ -334,7 +372,11 @@ impl Drop for Backlog {
     fn drop(&mut self) {
         self.all.change(|state| {
             state.limits.remove(&self.id);
-            state.readers.remove(&self.id);
+            if let Some(name) = state.readers.remove(&self.id).and_then(|it| it.name) {
+                let has_room =
+                    state.dropped.len() < DROPPED_NAMES_MAX || state.dropped.contains_key(&name);
+                *state.dropped.entry(if has_room { name } else { "".into() }).or_default() += 1;
+            }
         });
     }
 }

@@ -31,8 +31,8 @@ pub enum Record<T> {
     /// A tick names no timer, so a spare one does no harm. A replay asks for none, a cancellation cannot race, and each
     /// timer changes the state once.
     Tick,
-    /// An input has lost so many messages here. The count is 0 if it is unknown, as for a node that has died, and may
-    /// have sent nothing.
+    /// An input has lost so many messages here, or the journal has refused one. The count is 0 if it is unknown, as for
+    /// a node that has died, and may have sent nothing.
     Gap(u64),
 }
 

@@ -1,10 +1,10 @@
 //! The handle of a running journal.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, process, thread};
 
-use super::entry::Schema;
 use super::error::{Error, Result};
 use super::files::{Cursor, MessageType};
 use super::reader::Reader;
@@ -17,14 +17,14 @@ use crate::sync::{block_on, block_on_timeout};
 
 /// A journal that records its inputs, on a thread of its own. [The manual](super) has an example.
 ///
-/// Threads can share it. It ends when all its inputs have closed, at [`close`](Self::close), or at its first error.
-/// Dropping it closes it; only `close` returns the error.
+/// Threads can share it. It ends when all its inputs have closed, at [`close`](Self::close), or at an error of the disk
+/// or of its stream. Dropping it closes it; only `close` returns the error.
 ///
 /// Timers that are left at the end fire in the next run. A failed sync is never tried again. A lack of descriptors does
 /// not end the journal: its segment grows meanwhile.
 pub struct Journal<T> {
     pub(super) running: Arc<Running>,
-    pub(super) schema: Schema,
+    pub(super) messages: MessageType,
     pub(super) codec: Arc<dyn Codec<T>>,
 }
 
@@ -36,10 +36,13 @@ impl<T> Journal<T> {
         self.running.shared.head().last
     }
 
-    /// Waits until the disk has all records up to a sequence number. Returns the number of the last record.
+    /// Waits until the disk has the message with this sequence number. Returns the number of the last record.
     ///
-    /// Pass the number of a message that was sent to an input. For the number of another event, the call waits for the
-    /// next record. It also passes over a message that its input has lost: one that is recorded as a
+    /// The earlier messages are on the disk, too, except for those that were refused. To learn of these, call
+    /// [`wait_for_range`](Self::wait_for_range).
+    ///
+    /// For the number of another event than a message to an input, the call waits for the next record. It also passes
+    /// over a message that its input has lost: one that a skipping member or a topic reports as a
     /// [gap](super::Record::Gap), or that [`Group::remove`](crate::Group::remove) has dropped.
     ///
     /// # Blocking
@@ -51,14 +54,45 @@ impl<T> Journal<T> {
     /// [`Closed`](Error::Closed) if the journal has closed before. If it has failed, the error that has ended it: the
     /// next recovery may find the message, or not.
     ///
-    /// [`NotStored`](Error::NotStored) for a topic's message that the journal has refused. Also for a number that an
-    /// earlier journal of this engine may have lost: one from before the start that neither the disk nor an input has
-    /// reached. After 65,536 refusals, the numbers between the oldest ones fail, too.
+    /// [`Codec`](Error::Codec) or [`TooLarge`](Error::TooLarge) if the journal has refused the message, and goes on.
+    /// After 4,096 further refusals, the error is [`NotStored`](Error::NotStored). After 65,536, the numbers between
+    /// the oldest ones fail, too.
+    ///
+    /// `NotStored` also for a number that an earlier journal of this engine may have lost: one from before the start
+    /// that neither the disk nor an input has reached.
     pub fn wait_for(&self, seq: Seq) -> Result<Seq> {
         block_on(self.reached(seq))
     }
 
-    /// [Waits](Self::wait_for) until the disk has all records up to a sequence number, but no longer than `timeout`.
+    /// Waits until the disk has each message with a number in this range. Returns the number of the last record.
+    ///
+    /// It is the wait for a batch. The range can also have the messages of other senders.
+    ///
+    /// ```
+    /// use mainspring::journal::{Error, Journal, Json};
+    /// # let (folder, engine) = (tempfile::tempdir()?, mainspring::Engine::new());
+    /// let (mut readings, input) = engine.channel();
+    /// let journal = Journal::open(&folder, "readings/1", Json)?.input(input, |it| it).start(&engine)?;
+    ///
+    /// let first = readings.send_stamped(1.5)?;
+    /// readings.send_batch([f64::NAN, 2.5])?;
+    /// let batch = first..=readings.stamped()?;
+    /// assert!(matches!(journal.wait_for_range(batch), Err(Error::Codec { .. })));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until a record with at least the last of the numbers is synced, or the journal has ended.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`wait_for`](Self::wait_for), for the first number of the range that fails.
+    pub fn wait_for_range(&self, seqs: RangeInclusive<Seq>) -> Result<Seq> {
+        block_on(self.reached_range(seqs))
+    }
+
+    /// [Waits](Self::wait_for) until the disk has the message with this number, but no longer than `timeout`.
     ///
     /// # Blocking
     ///
@@ -71,7 +105,7 @@ impl<T> Journal<T> {
         block_on_timeout(timeout, self.reached(seq)).ok_or(Error::Timeout)?
     }
 
-    /// [Waits](Self::wait_for) in a task until the disk has all records up to a sequence number, on any runtime.
+    /// [Waits](Self::wait_for) in a task until the disk has the message with this sequence number, on any runtime.
     ///
     /// # Cancel safety
     ///
@@ -85,6 +119,22 @@ impl<T> Journal<T> {
         seq: Seq,
     ) -> impl Future<Output = Result<Seq>> + Send + Sync + Unpin + use<T> {
         self.running.shared.stored(seq)
+    }
+
+    /// [Waits](Self::wait_for_range) in a task until the disk has each message in a range of numbers, on any runtime.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future only ends the wait.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`wait_for`](Self::wait_for), for the first number of the range that fails.
+    pub fn reached_range(
+        &self,
+        seqs: RangeInclusive<Seq>,
+    ) -> impl Future<Output = Result<Seq>> + Send + Sync + Unpin + use<T> {
+        self.running.shared.stored_all(seqs)
     }
 
     /// Waits in a task until the journal has failed or closed. Returns the number of the last record.
@@ -116,7 +166,8 @@ impl<T> Journal<T> {
 
     /// Returns a reader of the entries after a sequence number: the stored ones, and then each new one.
     ///
-    /// The [statistics](Self::stats) list the reader until it has ended, or is dropped.
+    /// Until the reader has ended, or is dropped, the [statistics](Self::stats) list it, and no [prune](Self::prune)
+    /// passes it.
     ///
     /// # Blocking
     ///
@@ -131,10 +182,9 @@ impl<T> Journal<T> {
     where
         T: 'static,
     {
-        // Opening has compared the shapes.
-        let expected = MessageType { schema: self.schema.clone(), shape: None };
-        let mut cursor = Cursor::open(self.running.folder.clone(), Some(expected), seq)?;
-        cursor.trust_segment();
+        let mut cursor =
+            Cursor::open(self.running.folder.clone(), Some(self.messages.clone()), seq)?;
+        cursor.follow_writer(&self.running.shared.head())?;
         Reader::new(cursor, self.codec.clone(), Some(self.running.shared.clone()))
     }
 
@@ -176,7 +226,9 @@ impl<T> Journal<T> {
 
     /// Deletes the segments whose records all have numbers up to `up_to`, and the snapshots below that number.
     ///
-    /// The last segment stays. A reader that still needs a deleted segment gets [`Pruned`](Error::Pruned).
+    /// Returns the number up to which it has pruned. That is lower if a reader from [`read_after`](Self::read_after)
+    /// has not come so far; a warning then names the reader. Any other reader that still needs a deleted segment gets
+    /// [`Pruned`](Error::Pruned). The last segment stays. A shape is deleted with its last segment.
     ///
     /// A plain log has no snapshot to prune up to. If no program replays it from its beginning, move its oldest
     /// segments into an [archive](Reader::open), with a copy of the files `*.shape`.
@@ -191,11 +243,11 @@ impl<T> Journal<T> {
     /// [`DamagedSnapshot`](Error::DamagedSnapshot). [`InUse`](Error::InUse) if another writer has opened the journal
     /// since this one was closed. An error of the disk, or of the journal's stream. If only the purge of the stream has
     /// failed, the journal goes on, and the next call repeats the purge.
-    pub fn prune(&self, up_to: Seq) -> Result {
+    pub fn prune(&self, up_to: Seq) -> Result<Seq> {
         self.running.prune(up_to)
     }
 
-    /// [Deletes](Self::prune) old segments and snapshots from a task, on any runtime.
+    /// [Deletes](Self::prune) old segments and snapshots from a task, on any runtime. Returns how far it has come.
     ///
     /// # Cancel safety
     ///
@@ -204,14 +256,14 @@ impl<T> Journal<T> {
     /// # Errors
     ///
     /// Those of [`prune`](Self::prune), or if the system refuses a thread.
-    pub fn prune_async(&self, up_to: Seq) -> impl Future<Output = Result> + Send + use<T> {
+    pub fn prune_async(&self, up_to: Seq) -> impl Future<Output = Result<Seq>> + Send + use<T> {
         let running = self.running.clone();
         unblock(&self.running.folder, move || running.prune(up_to))
     }
 
     /// Records all that was sent to the inputs before the call, ends the journal, and releases the folder.
     ///
-    /// Returns the number of the last record. Readers get the rest, and then their end. A second call returns the same.
+    /// Returns the number of the last record. Readers get the rest, and then their end. The call can be repeated.
     ///
     /// The channels are [closed](crate::Receiver::close) first, so each send that has succeeded is recorded. A member
     /// of a group or a topic is read up to one point of the order, and then dropped: [`wait_for`](Self::wait_for) fails
@@ -223,7 +275,9 @@ impl<T> Journal<T> {
     ///
     /// # Errors
     ///
-    /// The error that has ended the journal, also long before the call.
+    /// The error that has ended the journal, also long before the call. Otherwise the cause of the first refused
+    /// message that no wait has reported: neither one of this journal, nor one for a [`Progress`](crate::Progress). All
+    /// other messages are stored then. A topic's publisher gets a report of its own.
     ///
     /// # Deadlocks
     ///

@@ -9,6 +9,7 @@
 //! | `files/` | the format, the calls of the disk, recovery, snapshots and checks |
 //! | `time`, `threads` | the time of the records; starting a thread |
 //! | `backlogs` | how far the readers are behind; their hold on the writer |
+//! | `refusals` | the messages that fail alone |
 //! | `shared` | how far the disk has got, and the wait for that |
 //! | `reader/` | entries from the files, for a thread and for a task |
 //! | `writer/` | the thread that merges the inputs, and writes them |
@@ -17,11 +18,11 @@
 //!
 #![cfg_attr(doc, doc = links!(
     AsyncReader::progress, AsyncReader::recovered, AsyncReader::recv_by, Builder::input, Builder::last,
-    Builder::on_thread_start, Builder::upgrade_only_at_snapshot, Error, Error::OtherSchema, Error::OtherType,
+    Builder::on_thread_start, Builder::save, Error, Error::OtherSchema, Error::OtherType,
     Journal::close, Journal::close_async, Journal::ended, Journal::failure, Journal::last, Journal::prune,
     Journal::prune_async, Journal::reached, Journal::read_after, Journal::save, Journal::save_async, Journal::stats,
-    Journal::wait_for, Postcard, RECORD_BYTES_MAX, Raw, Reader::into_async, Reader::limit_backlog, Reader::name,
-    Reader::open, Reader::open_at, Reader::recv, Reader::recv_by, Reader::try_recv, ReaderStats::applied, Record::Gap,
+    Journal::wait_for, Journal::wait_for_range, Json, Json::skipping, Postcard, RECORD_BYTES_MAX, Raw, Reader::into_async, Reader::limit_backlog, Reader::name,
+    Reader::open, Reader::open_at, Reader::recv, Reader::recv_by, Reader::retire, Reader::try_recv, Record::Gap,
     Record::Tick, Shape::to_json, Stats, Timers, check, copy, cut, latest_snapshot, prune, seq_before, snapshot_at,
 ))]
 #![cfg_attr(doc, doc = include_str!("../../docs/journal.md"))]
@@ -34,6 +35,7 @@ mod files;
 mod handle;
 mod raw;
 mod reader;
+mod refusals;
 mod running;
 mod shared;
 mod stats;
@@ -62,10 +64,11 @@ pub use stats::{ReaderStats, Role, Stats};
 pub use stream::server_calls;
 #[cfg(feature = "jetstream")]
 #[cfg_attr(docsrs, doc(cfg(feature = "jetstream")))]
-pub use stream::{Mirror, ServerStatus, Stream, StreamStatus};
+pub use stream::{Mirror, ServerSettings, ServerStatus, Stream, StreamStatus};
 pub use timers::Timers;
 
 pub use crate::codec::compact::json::{Shape, ShapeError};
 pub use crate::codec::depth::DEPTH_MAX;
 pub use crate::codec::message::Message;
 pub use crate::codec::named::{Codec, Json, Postcard};
+pub use crate::codec::skipping::SkippingJson;

@@ -33,14 +33,19 @@ impl Running {
         self.with_lock(|| self.folder.save(self.id, seq, state, self.upstream.as_deref()))
     }
 
-    pub(super) fn prune(&self, up_to: Seq) -> Result {
+    pub(super) fn prune(&self, wanted: Seq) -> Result<Seq> {
         self.with_lock(|| {
-            self.folder.prune(self.id, up_to, self.shared.head(), self.upstream.as_deref())
+            let up_to = self.shared.backlogs.limit_prune(wanted);
+            if up_to < wanted {
+                self.folder.list()?.check_saved(wanted)?;
+            }
+            self.folder.prune(self.id, up_to, self.shared.head(), self.upstream.as_deref())?;
+            Ok(up_to)
         })
     }
 
     /// Changes the folder, unless it has another history by now. After a close, takes its lock again for that time.
-    fn with_lock(&self, change: impl FnOnce() -> Result) -> Result {
+    fn with_lock<R>(&self, change: impl FnOnce() -> Result<R>) -> Result<R> {
         let lock = self.folder_lock.lock();
         let _again = if lock.is_none() { Some(self.folder.lock_alone()?) } else { None };
         if let (_, Some(Err(error @ Error::Replaced { .. }))) = self.shared.head_and_end() {
@@ -52,14 +57,16 @@ impl Running {
                 self.folder.refuse_mirrored()?;
             }
         }
-        change()
+        let result = change();
+        self.shared.take_inventory(&self.folder, None);
+        result
     }
 
     pub(super) fn close(&self) -> Result<Seq> {
         self.request_close();
         let end = block_on(self.shared.clone().ended());
         *self.folder_lock.lock() = None;
-        end
+        end.and_then(|last| self.shared.unreported_refusal().map_or(Ok(last), Err))
     }
 
     pub(super) fn request_close(&self) {

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -18,7 +18,8 @@ use smallvec::SmallVec;
 
 use super::backlogs::{Added, Backlogs};
 use super::error::{Error, Result};
-use super::files::Head;
+use super::files::{Folder, Head, Inventory};
+use super::refusals::Refusals;
 use super::stats::Stats;
 use super::time::TimeSource;
 use crate::engine::{LostRanges, now};
@@ -47,6 +48,9 @@ pub(super) struct Shared {
     ticks: Option<Mutex<Sender<Request>>>,
     pub(super) time: Mutex<TimeSource>,
     pub(super) backlogs: Arc<Backlogs>,
+    refusals: Arc<Mutex<Refusals>>,
+    /// Notes a refusal as reported when a wait for a progress fails for it.
+    loss_listener: Arc<dyn Fn(Seq) + Send + Sync>,
 }
 
 struct State {
@@ -56,6 +60,8 @@ struct State {
     /// The numbers that the head passes although their messages are not stored.
     lost: LostRanges,
     stats: Stats,
+    /// The files as of their last change other than a block, and the bytes that had been written by then.
+    inventory: (Inventory, u64),
     /// How the writer has ended.
     end: Option<Result>,
     /// The waiters, by the number that each waits for, and a key of its own.
@@ -84,12 +90,17 @@ impl Shared {
             has_head,
             lost: LostRanges::default(),
             stats,
+            inventory: Default::default(),
             end: None,
             waiters: BTreeMap::new(),
             ahead: None,
             plain_blocks: 0,
         };
+        let refusals = Arc::new(Mutex::new(Refusals::default()));
+        let reported = refusals.clone();
         Self {
+            refusals,
+            loss_listener: Arc::new(move |seq| reported.lock().report(seq..=seq)),
             state: Mutex::new(state),
             ticks: ticks.map(Mutex::new),
             time: Mutex::new(time),
@@ -112,6 +123,27 @@ impl Shared {
         self.state.lock().lost.add(seqs);
     }
 
+    /// Has the waits for a message fail with this cause. The head has not reached it.
+    pub(super) fn refuse(&self, seq: Seq, cause: Error, is_reported: bool) {
+        self.refusals.lock().add(seq, cause, is_reported);
+        self.add_lost(seq.get()..=seq.get());
+    }
+
+    pub(super) fn unreported_refusal(&self) -> Option<Error> {
+        self.refusals.lock().first_unreported()
+    }
+
+    pub(super) fn loss_listener(&self) -> Weak<dyn Fn(Seq) + Send + Sync> {
+        Arc::downgrade(&self.loss_listener)
+    }
+
+    /// Measures the files for the statistics. `written` counts the bytes of their blocks, if some are not published.
+    pub(super) fn take_inventory(&self, folder: &Folder, written: Option<u64>) {
+        let inventory = folder.take_inventory();
+        let state = &mut *self.state.lock();
+        state.inventory = (inventory, written.unwrap_or(state.stats.bytes));
+    }
+
     pub(super) fn lost(&self) -> Vec<RangeInclusive<u64>> {
         self.state.lock().lost.ranges().collect()
     }
@@ -123,7 +155,17 @@ impl Shared {
     pub(super) fn stats(&self) -> Stats {
         let (now, clock_lead) = self.time.lock().read();
         let state = self.state.lock();
-        Stats { clock_lead, readers: self.backlogs.stats(now), ..state.stats }
+        let (Inventory { bytes, snapshot }, written_before) = state.inventory;
+        Stats {
+            clock_lead,
+            snapshot: snapshot.map(|(seq, _)| seq),
+            snapshot_age: snapshot
+                .map(|(_, at)| (now - clock_lead).duration_since(at).unwrap_or_default()),
+            folder_bytes: bytes + state.stats.bytes.saturating_sub(written_before),
+            readers: self.backlogs.stats(now),
+            dropped_readers: self.backlogs.dropped(),
+            ..state.stats
+        }
     }
 
     /// Wakes the first waiter of a block that is about to be published.
@@ -190,17 +232,20 @@ impl Shared {
 
     /// Waits until the disk has a record behind a number, or the writer has ended.
     pub(super) fn passed(self: &Arc<Self>, seq: Seq) -> Reached {
-        let mut reached = self.stored(Seq::new(seq.get().saturating_add(1)));
-        reached.fails_if_lost = false;
-        reached
+        self.stored_all(Seq::MAX..=Seq::new(seq.get().saturating_add(1)))
     }
 
     /// Waits until the disk has the message of a number, or never will.
     pub(super) fn stored(self: &Arc<Self>, seq: Seq) -> Reached {
+        self.stored_all(seq..=seq)
+    }
+
+    /// Waits until the disk has reached the end of a range, and fails if one of its messages is lost.
+    pub(super) fn stored_all(self: &Arc<Self>, seqs: RangeInclusive<Seq>) -> Reached {
         Reached {
             shared: self.clone(),
-            seq,
-            fails_if_lost: true,
+            first: *seqs.start(),
+            seq: *seqs.end(),
             key: None,
             budget: ThreadBudget::default(),
         }
@@ -217,7 +262,7 @@ impl Shared {
 }
 
 /// A waker that panics must not keep the other waiters asleep, nor end the writer.
-fn wake_all(waiters: impl IntoIterator<Item = Waker>) {
+pub(super) fn wake_all(waiters: impl IntoIterator<Item = Waker>) {
     struct WakeOnDrop(Option<Waker>);
 
     impl Drop for WakeOnDrop {
@@ -232,8 +277,9 @@ fn wake_all(waiters: impl IntoIterator<Item = Waker>) {
 /// The wait until the disk has reached a number.
 pub(super) struct Reached {
     shared: Arc<Shared>,
+    /// The wait fails if a message from here up to `seq` is lost.
+    first: Seq,
     seq: Seq,
-    fails_if_lost: bool,
     /// Its key among the waiters, once it has waited.
     key: Option<u64>,
     budget: ThreadBudget,
@@ -243,17 +289,23 @@ impl Future for Reached {
     type Output = Result<Seq>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Seq>> {
-        let Self { shared, seq, fails_if_lost, key, budget } = self.get_mut();
+        let Self { shared, first, seq, key, budget } = self.get_mut();
         // Wakers are cloned and dropped outside of the lock, since that runs the executor's code.
         let waker = cx.waker().clone();
         let mut state = shared.state.lock();
-        let result = match &state.end {
-            _ if *fails_if_lost && state.lost.first_around(seq.get()).is_some() => {
-                Err(Error::NotStored { seq: *seq })
+        let is_reached = state.has_head && state.head.last >= *seq;
+        // A range waits for its end, so that its one error reports all of its refusals.
+        let is_decided = is_reached || state.end.is_some() || first == seq;
+        let lost = state.lost.first_from(first.get()).filter(|it| is_decided && *it <= seq.get());
+        let result = match (lost, &state.end) {
+            (Some(lost), _) => {
+                let mut refusals = shared.refusals.lock();
+                refusals.report(*first..=*seq);
+                Err(refusals.cause_of(lost.into()))
             }
-            _ if state.has_head && state.head.last >= *seq => Ok(state.head.last),
-            Some(end) => end.clone().and(Err(Error::Closed)),
-            None => {
+            _ if is_reached => Ok(state.head.last),
+            (_, Some(end)) => end.clone().and(Err(Error::Closed)),
+            _ => {
                 if let Some((_, until)) = state.ahead.filter(|(woken, _)| Some(*woken) == *key) {
                     if now() < until {
                         drop(state);

@@ -295,13 +295,13 @@ fn a_named_pipe_in_place_of_a_file_is_an_error() {
 }
 
 #[test]
-fn a_line_that_is_too_long_or_a_full_disk_ends_append_with_the_count_of_stored_lines() {
+fn a_line_that_is_too_long_for_a_record_or_a_file_ends_append_with_the_count_of_stored_lines() {
     let folder = tempfile::tempdir().unwrap();
     let input = [&b"first\n"[..], &vec![b'x'; (16 << 20) + 1], b"\nthird\n"].concat();
     let (_, said) = run(folder.path(), "append", &input, 1);
     assert_eq!(said, "error: line 2 is longer than 16 MiB; lines that are on the disk: 1\n");
 
-    // A limit on the size of files acts as a full disk. The command notices it although its input stays open.
+    // The command notices a line that no file can hold, although its input stays open.
     let script = "ulimit -f 1; exec \"$0\" journal append \"$1\"";
     let mut limited =
         Running::of(Command::new("sh").args(["-c", script, PROGRAM]).arg(folder.path()));
@@ -309,7 +309,8 @@ fn a_line_that_is_too_long_or_a_full_disk_ends_append_with_the_count_of_stored_l
     let _input = limited.child().stdin.take();
     let Output { status, stderr, .. } = limited.finish();
     let said = String::from_utf8(stderr).unwrap();
-    assert!(status.code() == Some(1) && said.contains("the disk is full"), "{said}");
+    assert!(status.code() == Some(1) && said.contains("limit on the size of files"), "{said}");
+    assert!(said.ends_with("lines that are on the disk: 0\n"), "{said}");
 
     run(folder.path(), "append", b"second\n", 0);
     assert_eq!(run(folder.path(), "cat", b"", 0).0, b"first\nsecond\n");

@@ -283,3 +283,45 @@ fn only_a_reader_of_the_writers_own_process_can_have_a_limit() {
     let follower = disk.folder().reader(SCHEMA, Raw, Seq::ZERO).unwrap();
     assert_fails!(follower.limit_backlog(1), Error::NoWriter);
 }
+
+#[test]
+fn a_prune_stops_in_front_of_each_live_reader() {
+    let disk = closed_journal(9);
+    let running = Running::on(&disk);
+    let journal = &running.journal;
+    let mut exporter = journal.read_after(Seq::ZERO).unwrap();
+    let mut task = journal.read_after(3.into()).unwrap().into_async().unwrap();
+    journal.save(8.into(), b"state").unwrap();
+    assert_fails!(journal.prune(9.into()), Error::Unsaved { .. });
+    assert_eq!((journal.prune(8.into()).unwrap().get(), disk.names(".log").len()), (0, 3));
+
+    (0..8).for_each(|_| _ = exporter.recv().unwrap());
+    smol::block_on(task.recv()).unwrap();
+    assert_eq!((journal.prune(8.into()).unwrap().get(), disk.names(".log").len()), (4, 2));
+    drop(task);
+    assert_eq!((journal.prune(8.into()).unwrap().get(), disk.names(".log").len()), (8, 1));
+}
+
+#[test]
+fn only_a_named_reader_that_is_dropped_before_the_end_is_counted() {
+    let running = Running::on(&closed_journal(1));
+    let reader = |name: &str| running.journal.read_after(Seq::ZERO).unwrap().name(name);
+    drop((reader("ledger"), reader("ledger").into_async(), running.journal.read_after(Seq::ZERO)));
+    reader("retired").retire();
+    reader("retired").into_async().unwrap().retire();
+    let (mut ending, mut task) = (reader("ended"), reader("ended").into_async().unwrap());
+    running.journal.close().unwrap();
+    while ending.recv().unwrap().is_some() || smol::block_on(task.recv()).unwrap().is_some() {}
+    drop((ending, task));
+    assert_eq!(running.journal.stats().dropped_readers, [("ledger".into(), 2)].into());
+
+    (0..100).for_each(|index| drop(reader(&index.to_string())));
+    let stats = running.journal.stats();
+    assert_eq!((stats.dropped_readers.len(), stats.dropped_readers[""]), (65, 37));
+    #[cfg(feature = "openmetrics")]
+    assert!(
+        stats
+            .to_open_metrics()
+            .contains("\nmainspring_journal_readers_dropped_total{name=\"ledger\"} 2\n")
+    );
+}

@@ -53,7 +53,7 @@ fn live(disk: &Simulated, count: usize, seen: &mut Applied) -> Result<(), Error>
         if step % 4 == 3 {
             let state = postcard::to_stdvec(&applied).unwrap();
             let saved = running.journal.save(reader.position(), &state);
-            let pruned = running.journal.prune(reader.position());
+            let pruned = running.journal.prune(reader.position()).map(drop);
             first_error = first_error.and(saved).and(pruned);
         }
         if step < count && running.store(message(applied.len())).is_err() {

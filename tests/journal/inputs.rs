@@ -204,17 +204,10 @@ fn the_journal_ends_with_its_last_input_or_its_engine() {
 fn numbers_that_do_not_rise_and_inputs_of_another_engine_are_refused() {
     let disk = closed_journal(3);
     let open = || disk.folder().open(SCHEMA, Raw).unwrap();
-    assert_fails!(open().start(&Engine::new()), Error::Order { last, .. } if last.get() == 3);
     let foreign = open().input(Engine::new().receiver(), |it| it);
     assert_fails!(foreign.start(&engine_after(3.into())), Error::Foreign);
 
-    // This engine has started too low, and has caught up since.
-    let engine = Engine::new();
-    let (mut sender, input) = engine.channel();
-    (0..5).for_each(|index| _ = sender.send_stamped(message(index)).unwrap());
-    let journal = open().input(input, |it| it).start(&engine).unwrap();
-    assert_fails!(journal.close(), Error::Order { seq, .. } if seq.get() == 1);
-
+    let engine = engine_after(3.into());
     let group = engine.group();
     let twice = open().input(group.subscribe(), |it| it).input(group.subscribe(), |it| it);
     let journal = twice.start(&engine).unwrap();
@@ -224,7 +217,7 @@ fn numbers_that_do_not_rise_and_inputs_of_another_engine_are_refused() {
 }
 
 #[test]
-fn a_record_above_the_limit_ends_the_journal_after_the_records_before_it() {
+fn a_record_above_the_limit_fails_the_close_and_no_other_record() {
     let folder = tempfile::tempdir().unwrap();
     let builder = Journal::open(folder.path(), SCHEMA, Raw).unwrap();
     let mut running = Running::start(builder).unwrap();
@@ -233,8 +226,11 @@ fn a_record_above_the_limit_ends_the_journal_after_the_records_before_it() {
     assert_fails!(running.journal.close(), Error::TooLarge { seq, bytes } if (seq.get(), bytes) == (4, sizes[3]));
 
     let (entries, end) = drain(&mut running.journal.read_after(Seq::ZERO).unwrap());
-    assert_eq!(Vec::from_iter(messages_of(&entries).iter().map(Vec::len)), sizes[..3]);
-    assert_fails!(end, Error::TooLarge { .. });
+    assert_eq!(
+        Vec::from_iter(messages_of(&entries).iter().map(Vec::len)),
+        [1, RECORD_BYTES_MAX, 0, 1]
+    );
+    end.unwrap();
 }
 
 #[test]
@@ -256,7 +252,10 @@ fn a_value_that_could_not_be_read_back_is_not_written() {
     sender.send_batch([2, 3, 4]).unwrap();
     let journal = disk.folder().open(SCHEMA, Postcard).unwrap().input(input, Even);
     assert_fails!(journal.start(&engine).unwrap().close(), Error::Codec { seq, .. } if seq.get() == 2);
-    assert_eq!(records_on(&disk), [(1, Record::Message(2))]);
+    assert_eq!(
+        records_on(&disk),
+        [(1, Record::Message(2)), (2, Record::Gap(1)), (3, Record::Message(4))]
+    );
 }
 
 #[test]
@@ -414,4 +413,27 @@ fn a_cancel_is_stored_after_the_order_that_its_thread_has_sent_before() {
     assert!(
         records_on(&disk).into_iter().map(|(_, record)| record).eq((0..=6000).map(Record::Message))
     );
+}
+
+#[test]
+fn the_start_sets_the_clock_of_an_unused_engine_and_refuses_an_input_with_a_low_number() {
+    let disk = closed_journal(5);
+    let start = |engine: &Engine, input| {
+        disk.folder().open(SCHEMA, Raw).unwrap().input(input, |it| it).start(engine)
+    };
+    for marks in [0, 20] {
+        let engine = Engine::new();
+        let (mut sender, input) = engine.channel();
+        sender.send_stamped(message(0)).unwrap();
+        (0..marks).for_each(|_| _ = engine.marker().mark().unwrap());
+        assert_fails!(start(&engine, input), Error::Order { seq, .. } if seq.get() == 1);
+    }
+
+    let engine = Engine::new();
+    let (mut sender, input) = engine.channel();
+    sender.send(message(6)).unwrap();
+    let journal = start(&engine, input).unwrap();
+    assert_eq!(journal.wait_for(sender.send_stamped(message(7)).unwrap()).unwrap().get(), 7);
+    assert_eq!(journal.close().unwrap().get(), 7);
+    assert_eq!(messages_of(&recover(&disk).unwrap()), messages(1..=7));
 }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 
 use crate::any_shape::SCALARS;
-use crate::support::{assert_fails, engine_after};
+use crate::support::{assert_fails, engine_after, saved};
 
 const NAMES: [&str; 4] = ["id", "a \"b\"\n", "é", "z"];
 
@@ -173,7 +173,7 @@ fn generated_types_and_values_are_decoded_as_serde_json_writes_them() {
 
 /// One run of a program, with a segment for each message.
 fn record<T: Message>(folder: &Path, schema: &str, codec: impl Codec<T>, messages: &[T]) {
-    let builder = Journal::open(folder, schema, codec).unwrap().segment_bytes(1);
+    let builder = saved(Journal::open(folder, schema, codec).unwrap()).segment_bytes(1);
     let engine = engine_after(builder.last());
     let (mut sender, input) = engine.channel();
     let journal = builder.input(input, |it| it).start(&engine).unwrap();

@@ -9,13 +9,17 @@ mod crashes;
 mod damage;
 mod decoding;
 mod disk;
+#[path = "../support/effort.rs"]
+mod effort;
 mod handled;
 mod inputs;
 mod json;
 mod meddling;
 mod operating;
+mod pairs;
 mod processes;
 mod reading;
+mod refusals;
 mod released;
 mod repairs;
 mod restores;

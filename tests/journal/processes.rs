@@ -195,12 +195,14 @@ fn a_service_and_its_follower_keep_one_history_through_200_kills() {
 }
 
 #[test]
-fn the_zeros_ahead_keep_to_a_limit_on_the_size_of_files() {
+fn the_zeros_the_blocks_and_the_segments_keep_to_a_limit_on_the_size_of_files() {
     const LIMIT: u64 = 100_000;
     if let Some(folder) = env::var_os(CHILD) {
         setrlimit(Resource::Fsize, Rlimit { current: Some(LIMIT), maximum: Some(LIMIT) }).unwrap();
         let mut running = Running::start(Journal::open(folder, SCHEMA, Raw).unwrap()).unwrap();
-        (0..9).for_each(|_| _ = running.store(vec![7; 10_000]).unwrap());
+        (0..15).for_each(|_| _ = running.store(vec![7; 10_000]).unwrap());
+        assert!(matches!(running.store(vec![7; LIMIT as usize]), Err(Error::TooLarge { .. })));
+        running.sender.send_batch(vec![vec![7; 40_000]; 16]).unwrap();
         return say(&format!("closed at {}", running.journal.close().unwrap()));
     }
 
@@ -208,5 +210,5 @@ fn the_zeros_ahead_keep_to_a_limit_on_the_size_of_files() {
     let mut command = Command::new(env::current_exe().unwrap());
     let child = command.arg("processes::the_zeros").env(CHILD, folder.path()).output().unwrap();
     assert!(child.status.success(), "{child:?}");
-    assert!(String::from_utf8_lossy(&child.stdout).contains("closed at 9\n"), "{child:?}");
+    assert!(String::from_utf8_lossy(&child.stdout).contains("closed at 32\n"), "{child:?}");
 }

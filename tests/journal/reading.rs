@@ -8,7 +8,7 @@ use mainspring::journal::{Error, Journal, Json, Postcard, Raw, Reader, Record};
 use crate::disk::Simulated;
 use crate::support::{
     LONG, Running, SCHEMA, assert_fails, closed_journal, drain, engine_after, message, messages,
-    messages_of, read_after, recover, segment,
+    messages_of, read_after, recover, saved, segment,
 };
 
 #[test]
@@ -91,7 +91,7 @@ fn another_schema_begins_a_segment_and_each_reader_refuses_the_others() {
     let mut old_follower = disk.folder().reader(SCHEMA, Raw, 2.into()).unwrap();
     let builder = disk.folder().open("test/2", Raw).unwrap();
     assert_eq!((&*builder.stored_schema().name, disk.names(".log").len()), (SCHEMA, 1));
-    let mut running = Running::start(builder).unwrap();
+    let mut running = Running::start(saved(builder)).unwrap();
     running.store_all([3]);
 
     assert_fails!(running.journal.read_after(1.into()), Error::OtherSchema { .. });
@@ -104,7 +104,7 @@ fn another_schema_begins_a_segment_and_each_reader_refuses_the_others() {
 #[test]
 fn a_start_with_the_wrong_schema_leaves_no_trace_if_it_records_nothing() {
     let disk = closed_journal(2);
-    drop(Running::start(disk.folder().open("a longer and wrong name", Raw).unwrap()));
+    drop(Running::start(saved(disk.folder().open("a longer and wrong name", Raw).unwrap())));
     let mut wrong = disk.folder().reader("a longer and wrong name", Raw, 2.into()).unwrap();
     assert_eq!(disk.folder().open("any", Raw).unwrap().stored_schema().name, SCHEMA);
     Running::on(&disk).store_all([3]);
@@ -117,7 +117,7 @@ fn a_raw_reader_takes_each_schema() {
     let folder = tempfile::tempdir().unwrap();
     assert_fails!(Reader::open_raw(folder.path(), Seq::ZERO), Error::NoJournal { .. });
     for schema in ["first", "second"] {
-        let builder = Journal::open(folder.path(), schema, Json).unwrap();
+        let builder = saved(Journal::open(folder.path(), schema, Json).unwrap());
         let engine = engine_after(builder.last());
         let (mut sender, input) = engine.channel();
         let _journal = builder.input(input, str::to_owned).start(&engine).unwrap();
@@ -238,9 +238,7 @@ fn without_a_head_all_is_read_and_a_follower_finds_the_new_one() {
 #[test]
 fn a_service_refuses_an_upgrade_also_before_its_first_snapshot() {
     let disk = closed_journal(2);
-    let start = |schema| {
-        Running::start(disk.folder().open(schema, Raw).unwrap().upgrade_only_at_snapshot())
-    };
+    let start = |schema| Running::start(disk.folder().open(schema, Raw).unwrap());
     assert_fails!(start("test/2"), Error::OtherSchema { after: Seq::ZERO, .. });
     start(SCHEMA).unwrap().journal.save(2.into(), b"state").unwrap();
     start("test/2").unwrap().store_all([3]);

@@ -1,7 +1,8 @@
 //! The files of each released version of the format keep opening.
 //!
 //! `version_1/` is a journal without shapes. Its writer was killed, so the last segment has zeros ahead.
-//! `version_1_shapes/` was written by commit f014628c. Never write these files again.
+//! `version_1_shapes/` was written by commit f014628c. Commit b14ede77 wrote `version_1_partial_shapes/`, and with
+//! `panic = "abort"` `version_1_aborting/`. Never write these files again.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,6 +14,7 @@ use mainspring::journal::{self, Entry, Error, Journal, Json, Postcard, Reader, R
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
+use crate::shapes::{Hidden, Tagged, fill, positions};
 use crate::support::{assert_fails, drain, engine_after, messages_of};
 
 fn listed<T>(entries: Vec<Entry<T>>) -> Vec<(u64, Record<T>)> {
@@ -111,4 +113,27 @@ fn the_shapes_of_version_1_admit_their_type_and_refuse_others() {
     journal.wait_for(sender.send_stamped(Order::Cancel(8)).unwrap()).unwrap();
     let (entries, _) = drain(&mut journal.read_after(Seq::ZERO).unwrap());
     assert_eq!(messages_of(&entries), [&orders()[..], &[Order::Cancel(8)]].concat());
+}
+
+/// Each of the two folders has a record of another schema, and no snapshot. One message has a type that no shape covers.
+#[test]
+fn a_journal_with_partial_shapes_or_none_opens_under_its_last_schema_and_learns_the_rest() {
+    for released in ["version_1_partial_shapes", "version_1_aborting"] {
+        let folder = copy_of(released);
+        let stored = [(fill(7_u64), Tagged(1, 7)), (positions(7_u64), Tagged(0, -7))];
+        let builder = Journal::open(&folder, "accounts/1", Postcard).unwrap();
+        let engine = engine_after(builder.last());
+        let (mut sender, input) = engine.channel();
+        let journal = builder.input(input, |it| it).start(&engine).unwrap();
+        let new = (positions(8), Tagged(1, 8));
+        sender.send(new.clone()).unwrap();
+        journal.close().unwrap();
+
+        let (entries, end) = drain(&mut journal.read_after(1.into()).unwrap());
+        assert_eq!((messages_of(&entries), end.is_ok()), ([&stored[..], &[new]].concat(), true));
+        assert_fails!(
+            Journal::<(Hidden<u64, i64>, Tagged)>::open(&folder, "accounts/1", Postcard),
+            Error::OtherType { .. }
+        );
+    }
 }

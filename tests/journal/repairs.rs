@@ -7,8 +7,8 @@ use mainspring::journal::{self, Error, Journal, Raw, Repair};
 
 use crate::disk::{Fault, Simulated};
 use crate::support::{
-    BLOCK, HEADER, Running, SCHEMA, assert_fails, check, closed_journal, recover_service, segment,
-    snapshot,
+    BLOCK, HEADER, Running, SCHEMA, assert_fails, check, closed_journal, recover_service, saved,
+    segment, snapshot,
 };
 
 const LAST: u64 = 12;
@@ -132,7 +132,8 @@ fn a_check_advises_no_cut_that_cannot_help() {
 #[test]
 fn no_service_can_start_from_two_schemas() {
     let disk = closed_journal(2);
-    Running::start(disk.folder().open("test/2", Raw).unwrap()).unwrap().store_all([3]);
+    Running::start(saved(disk.folder().open("test/2", Raw).unwrap())).unwrap().store_all([3]);
+    disk.put(&snapshot(2), None);
     let report = check(&disk);
     assert!(report.damage.is_empty() && matches!(report.obstacle, Some(Error::OtherSchema { .. })));
 }

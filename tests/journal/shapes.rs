@@ -1,11 +1,14 @@
 //! Within one schema, no type reads the stored records as other values. `src/codec` tests which changes count.
 
-use mainspring::Seq;
-use mainspring::journal::{Error, Message, Postcard, Repair};
+use std::collections::BTreeMap;
+
+use mainspring::journal::{Error, Json, Message, Postcard, Reader, Record, Repair};
+use mainspring::{Engine, Seq};
+use serde::de::{self, Deserializer, SeqAccess};
 use serde::{Deserialize, Serialize};
 
 use crate::disk::Simulated;
-use crate::support::{SCHEMA, assert_fails, check, drain, engine_after, messages_of};
+use crate::support::{SCHEMA, assert_fails, check, drain, messages_of};
 
 macro_rules! versions {
     ($($name:ident $variants:tt)*) => {$(
@@ -24,7 +27,7 @@ versions! {
 /// One run of a program.
 fn run<T: Message>(disk: &Simulated, schema: &str, messages: &[T]) -> Result<Seq, Error> {
     let builder = disk.folder().open(schema, Postcard)?;
-    let engine = engine_after(builder.last());
+    let engine = Engine::builder().start_after(builder.last()).build().unwrap();
     let (mut sender, input) = engine.channel();
     sender.send_batch(messages.to_vec()).unwrap();
     builder.input(input, |it| it).start(&engine)?.close()
@@ -45,7 +48,9 @@ fn a_moved_variant_is_refused_by_writers_and_readers_also_in_a_copy() {
         assert_fails!(run::<Sorted>(&disk, SCHEMA, &[]), Error::OtherType { change, .. } if change.contains("Deposit"));
         assert_fails!(read::<Sorted>(&disk), Error::OtherType { .. });
         assert_eq!(disk.files(), before);
-        run(&disk, "test/2", &[Sorted::Charge(1)]).unwrap();
+        let mut upgraded = disk.folder().open::<Sorted>("test/2", Postcard).unwrap();
+        upgraded.save(upgraded.last(), b"").unwrap();
+        upgraded.start(&Engine::new()).unwrap();
     }
 }
 
@@ -59,6 +64,7 @@ fn a_type_can_grow_and_each_version_with_records_binds_the_later_ones() {
 
     run(&disk, SCHEMA, &[Grown::Charge(2)]).unwrap();
     assert_fails!(follower.try_recv(), Error::OtherType { .. });
+    disk.folder().open::<Grown>(SCHEMA, Postcard).unwrap().save(2.into(), b"").unwrap();
     [3, 4].iter().for_each(|it| _ = run(&disk, SCHEMA, &[First::Withdraw(*it)]).unwrap());
     assert_fails!(run::<GrownOtherwise>(&disk, SCHEMA, &[]), Error::OtherType { .. });
     assert_eq!(read::<Grown>(&disk).unwrap()[..2], [Grown::Deposit { cents: 1 }, Grown::Charge(2)]);
@@ -83,7 +89,7 @@ fn a_shape_is_stored_as_the_manual_says() {
     run(&disk, "s", &[7_u8]).unwrap();
     let files = disk.files();
     let id = &files["00000000000000000000.log"][12..20];
-    let text = br#"{"root":0,"types":[{"scalar":"u8"}]}"#;
+    let text = br#"{"root":0,"types":[{"scalar":"u8"}],"covers":true}"#;
     let bytes = [&b"MSPR-SHP\x01\0\0\0"[..], &[0; 8], b"\x01s", text].concat();
     let sum = crc32fast::hash(&[id, &bytes].concat()).to_le_bytes();
     assert_eq!(files["00000000000000000000.shape"], [&bytes[..], &sum].concat());
@@ -94,4 +100,180 @@ fn a_type_that_postcard_cannot_hold_is_refused_before_a_file_is_made() {
     let disk = Simulated::default();
     assert_fails!(run::<serde_json::Value>(&disk, SCHEMA, &[]), Error::NeedsNames);
     assert!(disk.files().is_empty());
+}
+
+/// A checked text, which refuses each sample.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct Symbol(String);
+
+impl TryFrom<String> for Symbol {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        if text.starts_with("AC") { Ok(Self(text)) } else { Err("no symbol") }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Hidden<A, B> {
+    Fill(Symbol, A),
+    Positions(BTreeMap<Symbol, B>),
+}
+
+pub(crate) fn fill<A, B>(amount: A) -> Hidden<A, B> {
+    Hidden::Fill(Symbol("ACME".into()), amount)
+}
+
+pub(crate) fn positions<A, B>(amount: B) -> Hidden<A, B> {
+    Hidden::Positions([(Symbol("ACME".into()), amount)].into())
+}
+
+#[test]
+fn a_part_behind_a_checked_text_is_learned_once_and_then_binds_writers_and_readers() {
+    let disk = Simulated::default();
+    let messages = [fill(7_u64), fill(8), positions(7_u64), fill(9)];
+    run(&disk, SCHEMA, &messages).unwrap();
+    run(&disk, SCHEMA, &messages).unwrap();
+    assert_eq!((disk.names(".shape").len(), disk.names(".log").len()), (2, 2));
+    assert_eq!(read::<Hidden<u64, u64>>(&disk).unwrap(), [messages.clone(), messages].concat());
+
+    let change = r#"the variant "Positions" was u64, and is i64"#;
+    assert_fails!(run::<Hidden<u64, i64>>(&disk, SCHEMA, &[]), Error::OtherType { change: it, .. } if it == change);
+    let mut reader = disk.folder().reader::<Hidden<u64, i64>>(SCHEMA, Postcard, Seq::ZERO).unwrap();
+    assert_eq!(drain(&mut reader).0.len(), 2);
+    assert_fails!(reader.try_recv(), Error::OtherType { .. });
+}
+
+#[test]
+fn a_shape_keeps_what_pruned_records_have_shown_and_goes_with_its_last_segment() {
+    let disk = Simulated::default();
+    let builder = disk.folder().open(SCHEMA, Postcard).unwrap().segment_bytes(1);
+    let engine = Engine::new();
+    let (mut sender, input) = engine.channel::<Hidden<u64, u64>>();
+    let journal = builder.input(input, |it| it).start(&engine).unwrap();
+    for message in [fill(1), positions(2), fill(3), fill(4), positions(5)] {
+        journal.wait_for(sender.send_stamped(message).unwrap()).unwrap();
+    }
+    journal.save(3.into(), b"").unwrap();
+    journal.prune(3.into()).unwrap();
+    drop(journal);
+    assert_eq!(disk.names(".shape"), ["00000000000000000001.shape"]);
+
+    // No first record is left, so the start reads on until it has met each part.
+    assert_fails!(run::<Hidden<u64, i64>>(&disk, SCHEMA, &[]), Error::OtherType { .. });
+    disk.folder().open::<Hidden<u64, u64>>(SCHEMA, Postcard).unwrap().save(5.into(), b"").unwrap();
+    run::<Hidden<u64, u64>>(&disk, SCHEMA, &[positions(6), fill(7)]).unwrap();
+    assert_eq!(disk.names(".shape").len(), 1);
+    assert_fails!(run::<Hidden<i64, u64>>(&disk, SCHEMA, &[fill(8)]), Error::OtherType { .. });
+}
+
+#[test]
+fn a_crash_at_any_call_leaves_no_record_that_its_shape_does_not_cover() {
+    let messages = [fill(7_u64), positions(7_u64)];
+    let whole = Simulated::default();
+    run(&whole, SCHEMA, &messages).unwrap();
+    let calls = whole.state().calls.len();
+    for call in 0..calls {
+        let disk = Simulated::default();
+        disk.state().fault = Some((call, crate::disk::Fault::Kill));
+        run(&disk, SCHEMA, &messages).ok();
+        let disk = disk.after_power_loss(call as u64);
+        run::<Hidden<u64, u64>>(&disk, SCHEMA, &[]).unwrap();
+        let stored = read::<Hidden<u64, u64>>(&disk).unwrap().len();
+        assert_eq!(read::<Hidden<i64, u64>>(&disk).is_err(), stored >= 1, "{call}");
+        assert_eq!(read::<Hidden<u64, i64>>(&disk).is_err(), stored >= 2, "{call}");
+    }
+}
+
+#[test]
+fn a_learned_part_is_shown_as_json() {
+    let (folder, engine) = (tempfile::tempdir().unwrap(), Engine::new());
+    let (mut sender, input) = engine.channel::<Hidden<u8, i8>>();
+    let journal = mainspring::journal::Journal::open(&folder, SCHEMA, Postcard).unwrap();
+    let journal = journal.input(input, |it| it).start(&engine).unwrap();
+    sender.send_batch([fill(7), positions(-7)]).unwrap();
+    journal.close().unwrap();
+
+    let mut reader = Reader::open_raw(&folder, Seq::ZERO).unwrap();
+    for expected in [r#"{"Fill":["ACME",7]}"#, r#"{"Positions":{"ACME":-7}}"#] {
+        let Record::Message(bytes) = reader.try_recv().unwrap().unwrap().record else { panic!() };
+        assert_eq!(reader.shape().unwrap().unwrap().to_json(&bytes).unwrap(), expected);
+    }
+}
+
+/// Its second element has a sign if the first one is 0.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Tagged(pub(crate) u8, pub(crate) i64);
+
+impl Serialize for Tagged {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        if self.0 == 0 {
+            (self.0, self.1).serialize(to)
+        } else {
+            (self.0, self.1 as u64).serialize(to)
+        }
+    }
+}
+
+impl<'de> de::Visitor<'de> for Tagged {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("a tag and a number")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Self, A::Error> {
+        Ok(match elements.next_element()?.unwrap_or(1) {
+            0 => Self(0, elements.next_element()?.unwrap_or(0)),
+            tag => Self(tag, elements.next_element::<u64>()?.unwrap_or(0) as i64),
+        })
+    }
+}
+
+impl<'de> Deserialize<'de> for Tagged {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_tuple(2, Self(0, 0))
+    }
+}
+
+#[test]
+fn a_type_that_asks_by_the_message_gets_no_message_past_its_shape() {
+    let disk = Simulated::default();
+    let refused = run(&disk, SCHEMA, &[Tagged(1, 7), Tagged(0, 7), Tagged(2, 7)]).unwrap_err();
+    assert!(refused.to_string().contains("asks for different types at one place"), "{refused}");
+    assert_eq!(read::<Tagged>(&disk).unwrap(), [Tagged(1, 7), Tagged(2, 7)]);
+
+    run(&disk, SCHEMA, &[(0_u8, 7_u64)]).unwrap();
+    assert_fails!(read::<Tagged>(&disk), Error::OtherType { .. });
+}
+
+#[test]
+fn a_rollback_is_refused_only_for_a_variant_behind_the_newest_snapshot() {
+    let disk = Simulated::default();
+    run(&disk, SCHEMA, &[Grown::Withdraw(1)]).unwrap();
+    run(&disk, SCHEMA, &[First::Withdraw(2)]).unwrap();
+    run(&disk, SCHEMA, &[Grown::Withdraw(3), Grown::Charge(4), Grown::Withdraw(5)]).unwrap();
+
+    let (before, change) =
+        (disk.files(), r#"the variant "Charge" is missing, and record 4 has it"#);
+    assert_fails!(run(&disk, SCHEMA, &[First::Withdraw(6)]), Error::OtherType { change: it, .. } if it == change);
+    assert_fails!(read::<First>(&disk), Error::OtherType { change: it, .. } if it == change);
+    assert_eq!(disk.files(), before);
+
+    disk.folder().open::<Grown>(SCHEMA, Postcard).unwrap().save(4.into(), b"").unwrap();
+    run(&disk, SCHEMA, &[First::Withdraw(6)]).unwrap();
+}
+
+#[test]
+fn a_rollback_with_json_is_refused_too() {
+    let (disk, engine) = (Simulated::default(), Engine::new());
+    let (mut sender, input) = engine.channel();
+    let journal =
+        disk.folder().open(SCHEMA, Json).unwrap().input(input, |it| it).start(&engine).unwrap();
+    sender.send_batch([Grown::Withdraw(1), Grown::Charge(2)]).unwrap();
+    journal.close().unwrap();
+
+    let refused = disk.folder().open::<First>(SCHEMA, Json).unwrap().start(&engine).unwrap_err();
+    assert!(refused.to_string().contains("unknown variant `Charge`"), "{refused}");
 }

@@ -1,7 +1,7 @@
 //! Pruning deletes only what an intact snapshot covers. `crashes` has both beside a failing disk.
 
 use mainspring::Seq;
-use mainspring::journal::{Error, Raw, latest_snapshot};
+use mainspring::journal::{Error, Journal, Raw, latest_snapshot};
 
 use crate::disk::{Fault, Simulated};
 use crate::support::{
@@ -34,7 +34,7 @@ fn pruning_deletes_whole_segments_and_older_snapshots_but_never_the_last_segment
     [2, 5, 8].into_iter().for_each(|seq| journal.save(seq.into(), b"state").unwrap());
     assert_fails!(journal.prune(9.into()), Error::Unsaved { newest } if newest.get() == 8);
 
-    let mut slow = journal.read_after(Seq::ZERO).unwrap();
+    let mut slow = disk.folder().reader(SCHEMA, Raw, Seq::ZERO).unwrap();
     slow.recv().unwrap();
     journal.prune(5.into()).unwrap();
     assert_eq!(disk.names(".log"), [segment(3), segment(6)]);
@@ -90,4 +90,29 @@ fn a_snapshot_that_finds_no_space_leaves_no_file_and_the_journal_goes_on() {
     assert!(disk.names(".tmp").is_empty() && disk.names(".snapshot").is_empty());
     running.store_all([2]);
     running.journal.save(2.into(), b"state").unwrap();
+}
+
+#[test]
+fn the_statistics_have_the_newest_snapshot_and_the_size_of_the_folder() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || Journal::open(&folder, SCHEMA, Raw);
+    let mut running = Running::start(open().unwrap().segment_bytes(1)).unwrap();
+    (0..10).for_each(|_| _ = running.store(vec![7; 10_000]).unwrap());
+    let stats = running.journal.stats();
+    assert!(
+        (stats.snapshot, stats.snapshot_age) == (None, None) && stats.folder_bytes / 10_000 == 10
+    );
+
+    running.journal.save(9.into(), &[7; 20_000]).unwrap();
+    running.journal.prune(9.into()).unwrap();
+    assert_eq!(running.journal.stats().folder_bytes / 10_000, 3);
+    drop(running);
+
+    let hour = std::time::Duration::from_secs(3600);
+    let file = std::fs::File::open(folder.path().join(snapshot(9))).unwrap();
+    file.set_modified(std::time::SystemTime::now() - hour).unwrap();
+    let stats = Running::start(open().unwrap()).unwrap().journal.stats();
+    assert!(
+        stats.snapshot == Some(9.into()) && (hour..2 * hour).contains(&stats.snapshot_age.unwrap())
+    );
 }

@@ -32,6 +32,12 @@ pub(crate) fn engine_after(last: Seq) -> Engine {
     Engine::builder().capacity(16).start_after(last).build().unwrap()
 }
 
+/// Saves the snapshot that a new schema needs.
+pub(crate) fn saved<T: Send>(mut builder: Builder<T>) -> Builder<T> {
+    builder.save(builder.last(), b"").unwrap();
+    builder
+}
+
 pub(crate) struct Running {
     pub(crate) journal: Journal<Vec<u8>>,
     pub(crate) sender: Sender<Vec<u8>>,

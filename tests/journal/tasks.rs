@@ -1,6 +1,6 @@
 //! A task reads the journal. Others wait until an entry is applied, and for a recovery, a failure, a save or the close.
 
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::FutureExt;
@@ -135,4 +135,52 @@ fn the_thread_ends_with_its_reader() {
     let reader = closed_journal(0).folder().reader(SCHEMA, Brittle(sender), Seq::ZERO).unwrap();
     drop(reader.into_async().unwrap());
     assert_eq!(codec.recv_timeout(LONG), Err(mpsc::RecvTimeoutError::Disconnected));
+}
+
+#[test]
+fn the_recovery_waits_for_the_tick_of_a_deadline_that_has_passed() {
+    for (saved, is_overdue) in [(0, true), (2, true), (2, false)] {
+        let disk = closed_journal(2);
+        disk.state().nanos += LONG.as_nanos() as u64;
+        let running = Running::on(&disk);
+        let mut entries = entries_after(&running, saved);
+        let recovered = entries.recovered();
+        let due = UNIX_EPOCH + if is_overdue { LONG / 2 } else { LONG * 2 };
+        let _applying = smol::spawn(async move {
+            // The timer is due again and again, and only the first tick counts.
+            while entries.recv_by(Some(due)).await.unwrap().is_some() {}
+        });
+        assert_eq!(smol::block_on(recovered).unwrap().get(), 2 + u64::from(is_overdue));
+    }
+}
+
+#[test]
+fn the_thread_of_a_task_reads_only_some_large_records_ahead() {
+    /// Counts the records that were decoded, and are not dropped.
+    struct Counting(Arc<()>, mpsc::Sender<usize>);
+    type AnyError = Box<dyn std::error::Error + Send + Sync>;
+    impl Codec<Arc<()>> for Counting {
+        fn name(&self) -> &str {
+            "bytes"
+        }
+        fn encode(&self, _: &Arc<()>, _: &mut Vec<u8>) -> Result<(), AnyError> {
+            unreachable!()
+        }
+        fn decode(&self, _: &[u8]) -> Result<Arc<()>, AnyError> {
+            self.1.send(Arc::strong_count(&self.0))?;
+            Ok(self.0.clone())
+        }
+    }
+
+    let disk = Simulated::default();
+    let mut running = Running::on(&disk);
+    (0..24).for_each(|_| _ = running.store(vec![7; 1 << 20]).unwrap());
+    let (counts, counted) = mpsc::channel();
+    let reader = disk.folder().reader(SCHEMA, Counting(Arc::default(), counts), Seq::ZERO).unwrap();
+    let mut entries = reader.until_now().unwrap().into_async().unwrap();
+    assert_eq!(counted.iter().take(8).max(), Some(8));
+    // No event tells that the thread waits. A slow thread only makes the test miss a fault.
+    assert!(counted.recv_timeout(Duration::from_millis(200)).is_err());
+    while smol::block_on(entries.recv()).unwrap().is_some() {}
+    assert!(counted.iter().max() <= Some(8));
 }

@@ -131,7 +131,7 @@ pub(crate) fn book_in(folder: &Folder) -> Vec<Vec<u8>> {
 pub(crate) fn save_and_prune(writer: &Running, book: &[Vec<u8>]) -> Result<(), Error> {
     let last = writer.journal.last();
     writer.journal.save(last, &book.join(&b','))?;
-    writer.journal.prune(last)
+    writer.journal.prune(last).map(drop)
 }
 
 /// Each fourth message needs several pieces.

@@ -398,7 +398,7 @@ fn after_a_takeover_a_client_gets_the_fills_that_it_has_missed() {
     let [first, second] = ["a", "b"].map(|name| folder.path().join(name));
     let cluster = crate::nats::Cluster::start(folder.path(), 1, "").unwrap();
     let url = cluster.url("exchange");
-    mainspring::journal::Stream::at(&url).unwrap().create(&first, 1).unwrap();
+    mainspring::journal::Stream::at(&url).unwrap().trust_sync().create(&first, 1).unwrap();
     let options = format!("--stream {url} --snapshot-every 3");
     let writer = Exchange::with(&first, &options);
     let mut standby = Exchange::spawn(&second, &options);

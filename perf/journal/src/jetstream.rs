@@ -65,7 +65,7 @@ impl Servers {
 
     fn create(&self, folder: &Path) -> Result<Target> {
         let name = format!("s{}", fastrand::u32(..));
-        let stream = Stream::at(&self.cluster.url(&name))?;
+        let stream = Stream::at(&self.cluster.url(&name))?.trust_sync();
         stream.create(folder, 3)?;
         let leader: usize = stream.status()?.servers[0].name[1..].parse()?;
         Ok(Target { name, leader: self.cluster.servers[leader].address.clone() })

@@ -1,21 +1,57 @@
 //! Whether one type reads the postcard of another as the same values.
 //!
 //! The comparison walks both layouts side by side, and visits each pair of types once. A layout comes from a file, so
-//! the walk has no recursion and trusts no index.
+//! the walk has no recursion.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::mem::discriminant;
 
 use super::layout::{Layout, Member, Type};
+use super::trace::Place;
 
 /// How many types, members and bytes of names a comparison may visit. Two circles can form very many pairs.
 const STEPS_MAX: usize = 4_000_000;
-const DAMAGED: &str = "the description of the type is damaged";
 
-/// Returns why the type `reading` would not read the records of the type `stored` as the same values.
-pub(crate) fn layout_conflict(stored: &str, reading: &str) -> Option<String> {
-    match (serde_json::from_str(stored), serde_json::from_str(reading)) {
-        (Ok(stored), Ok(reading)) => compare(&stored, &reading).err(),
-        _ => Some(DAMAGED.into()),
+/// How a reading type differs from a stored one that it does not contradict.
+#[derive(Default)]
+pub(crate) struct Comparison {
+    /// The reading type has parts or names that the stored one lacks.
+    pub(crate) adds: bool,
+    /// By each unknown type of the reader: the stored type that stands there.
+    unknown: BTreeMap<usize, usize>,
+    /// By each stored type: a type of the reader with the same form.
+    counterparts: HashMap<usize, usize>,
+    /// By the places that an enum of the reader lacks: the words for the stored variant.
+    lacked: HashMap<Place, String>,
+}
+
+impl Comparison {
+    /// Whether a record can have a part that the reading type lacks, or may read in another way.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        !(self.unknown.is_empty() && self.lacked.is_empty())
+    }
+
+    pub(crate) fn name_lacked(&self, variant: Place) -> Option<&str> {
+        self.lacked.get(&variant).map(String::as_str)
+    }
+
+    /// Returns the reader's layout, with the stored types where it has unknown ones.
+    pub(crate) fn merge(&self, stored: &Layout, reading: &Layout) -> Layout {
+        let mut merged = Layout { covers: true, ..reading.clone() };
+        let offset = merged.types.len();
+        let copy = |it: &Type| {
+            let mut it = it.clone();
+            it.change_contents(|old| {
+                *old = *self.counterparts.get(old).unwrap_or(&(offset + *old));
+            });
+            it
+        };
+        merged.types.extend(stored.types.iter().map(copy));
+        for (&new, &old) in &self.unknown {
+            merged.types[new] = copy(&stored.types[old]);
+        }
+        merged.delete_unused();
+        merged
     }
 }
 
@@ -41,13 +77,14 @@ impl Site {
     }
 }
 
-fn compare(stored: &Layout, reading: &Layout) -> Result<(), String> {
+/// The error says why the type `reading` would not read the records of the type `stored` as the same values.
+pub(crate) fn compare(stored: &Layout, reading: &Layout) -> Result<Comparison, String> {
+    let mut found = Comparison::default();
     let mut pairs = VecDeque::from([(stored.root, reading.root, Site::default())]);
     let mut seen = HashSet::new();
     let mut steps = 0;
     while let Some((old_index, new_index, site)) = pairs.pop_front() {
-        let old = stored.types.get(old_index).ok_or(DAMAGED)?;
-        let new = reading.types.get(new_index).ok_or(DAMAGED)?;
+        let (old, new) = (&stored.types[old_index], &reading.types[new_index]);
         steps += cost(old) + cost(new);
         if steps > STEPS_MAX {
             return Err("the types are too large to compare".into());
@@ -60,12 +97,24 @@ fn compare(stored: &Layout, reading: &Layout) -> Result<(), String> {
 
         match (old, new) {
             // No record holds a value of `Any`, so a program may replace such a part.
-            (Type::Unknown | Type::Any, _) | (_, Type::Unknown) => {}
+            (Type::Unknown | Type::Any, _) => {
+                found.adds |= new.is_known();
+                continue;
+            }
+            (_, Type::Unknown) => {
+                found.unknown.entry(new_index).or_insert(old_index);
+                continue;
+            }
+            (Type::Struct(was), Type::Struct(is)) if is_newtype(was) && is_newtype(is) => {
+                visit(was[0].content, is[0].content, site);
+            }
             (Type::Struct(fields), _) if is_wrapper(fields, stored, new) => {
                 visit(fields[0].content, new_index, site);
+                continue;
             }
             (_, Type::Struct(fields)) if is_wrapper(fields, reading, old) => {
                 visit(old_index, fields[0].content, site);
+                continue;
             }
             (Type::Scalar(old), Type::Scalar(new)) if old == new => {}
             (Type::Option(old), Type::Option(new)) | (Type::Sequence(old), Type::Sequence(new)) => {
@@ -76,7 +125,7 @@ fn compare(stored: &Layout, reading: &Layout) -> Result<(), String> {
                 visit(*old_value, *new_value, site);
             }
             (Type::Struct(was), Type::Struct(is)) => {
-                compare_members("field", was, is, &site, visit)?;
+                found.adds |= compare_members("field", was, is, &site, visit)?;
                 if was.len() != is.len() {
                     let (longer, change) =
                         if was.len() < is.len() { (is, "was added") } else { (was, "was removed") };
@@ -86,7 +135,13 @@ fn compare(stored: &Layout, reading: &Layout) -> Result<(), String> {
                 }
             }
             (Type::Enum(was) | Type::OpenEnum(was), Type::Enum(is) | Type::OpenEnum(is)) => {
-                compare_members("variant", was, is, &site, visit)?;
+                found.adds |= compare_members("variant", was, is, &site, visit)?
+                    || was.len() < is.len()
+                    || discriminant(old) != discriminant(new);
+                for index in is.len()..was.len() {
+                    let words = site.member("variant", was, index).conflict("is missing");
+                    found.lacked.insert(Place { container: new_index, index }, words);
+                }
                 if let Some(place) = taken_for_other(old, new) {
                     let variant = site.member("variant", was, place);
                     return Err(variant.conflict("would be read as the one with `#[serde(other)]`"));
@@ -100,26 +155,28 @@ fn compare(stored: &Layout, reading: &Layout) -> Result<(), String> {
                 )));
             }
         }
+        found.counterparts.entry(old_index).or_insert(new_index);
     }
-    Ok(())
+    Ok(found)
 }
 
-/// Fails if a member has moved, and visits the types at each place that both lists have.
+/// Fails if a member has moved, and visits the types at each place that both lists have. True if one has other names.
 fn compare_members(
     noun: &'static str,
     old: &[Member],
     new: &[Member],
     site: &Site,
     mut visit: impl FnMut(usize, usize, Site),
-) -> Result<(), String> {
+) -> Result<bool, String> {
+    let is_renamed = old.iter().zip(new).any(|(old, new)| old.names != new.names);
     let mut new_places = HashMap::new();
-    for (place, member) in new.iter().enumerate() {
+    for (place, member) in new.iter().enumerate().filter(|_| is_renamed) {
         new_places.extend(member.names.iter().map(|name| (name, place)));
     }
 
     for (place, member) in old.iter().enumerate() {
         let site = site.member(noun, old, place);
-        let has_stayed = new.get(place).is_some_and(|it| share_a_name(member, it));
+        let has_stayed = !is_renamed || new.get(place).is_some_and(|it| share_a_name(member, it));
         if !has_stayed && let Some(to) = member.names.iter().find_map(|it| new_places.get(it)) {
             return Err(site.conflict(&format!("has moved from place {place} to place {to}")));
         }
@@ -127,7 +184,11 @@ fn compare_members(
             visit(member.content, successor.content, site);
         }
     }
-    Ok(())
+    Ok(is_renamed)
+}
+
+fn is_newtype(fields: &[Member]) -> bool {
+    matches!(fields, [field] if field.names.is_empty())
 }
 
 fn share_a_name(one: &Member, other: &Member) -> bool {
@@ -140,7 +201,7 @@ fn is_wrapper(fields: &[Member], layout: &Layout, other: &Type) -> bool {
     match (fields, other) {
         ([field], Type::Struct(others)) if !field.names.is_empty() => {
             let names: HashSet<_> = others.iter().flat_map(|it| &it.names).collect();
-            matches!(layout.types.get(field.content), Some(Type::Struct(_)))
+            matches!(layout.types[field.content], Type::Struct(_))
                 && !field.names.iter().any(|name| names.contains(name))
         }
         _ => fields.len() == 1,

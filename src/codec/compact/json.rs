@@ -28,8 +28,7 @@ pub struct Shape(Layout);
 pub enum ShapeError {
     /// The bytes are not one value of the shape.
     Misfit,
-    /// The message has a part that the shape does not describe. [`Journal::open`](crate::journal::Journal::open) says
-    /// which parts a shape can lack.
+    /// The message has a part that the shape does not describe. Only a writer before 0.2.0 has stored such messages.
     Incomplete,
     /// The JSON would be nested too deeply, or be too long: above 64 KiB and 256 bytes for each byte of the message, or
     /// above 256 MiB.

@@ -3,13 +3,16 @@
 //! Postcard has neither names nor types. So `shape` records what a type's `Deserialize` asks for, as `trace` finds it.
 //! `write` compares each call of a message's `Serialize` with that shape. `read` limits depth and lengths.
 //!
-//! A journal stores the `layout` of its type, which `describe` makes from a trace. `conflict` compares it with the
-//! layout of a later reader, and `tests` has pairs of such types. `json` decodes messages by a layout.
+//! A journal stores the `layout` of its type. That comes from a `description`, which `describe` begins with a trace,
+//! and which grows with real messages. `conflict` compares a stored layout with that of a later reader, and `tests` has
+//! pairs of such types. `json` decodes messages by a layout.
 
 #[cfg(all(feature = "journal", unix))]
 mod conflict;
 #[cfg(all(feature = "journal", unix))]
 mod describe;
+#[cfg(all(feature = "journal", unix))]
+mod description;
 #[cfg(all(feature = "journal", unix))]
 pub(crate) mod json;
 #[cfg(all(feature = "journal", unix))]
@@ -22,11 +25,11 @@ mod trace;
 mod write;
 
 #[cfg(all(feature = "journal", unix))]
-pub(crate) use conflict::layout_conflict;
+pub(crate) use conflict::{Comparison, compare};
 #[cfg(all(feature = "journal", unix))]
-pub(crate) use describe::layout;
+pub(crate) use description::{Description, Findings};
 #[cfg(all(feature = "journal", unix))]
-pub(crate) use layout::needs_names;
+pub(crate) use layout::Layout;
 pub(crate) use read::{read, read_into};
 pub(crate) use shape::Shape;
 pub(crate) use trace::trace;

@@ -5,7 +5,7 @@ use serde::Serialize;
 pub(super) type Names = &'static [&'static str];
 
 /// What is read at one place of a type.
-#[derive(Clone, Copy, Default, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub(super) enum Part {
     /// The trace has not come here.
     #[default]
@@ -35,7 +35,7 @@ pub(super) enum Part {
     Shifted,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 pub(super) enum Kind {
     Option,
     Newtype,

@@ -6,11 +6,34 @@ use std::ffi::CString;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-use super::{layout, layout_conflict, needs_names};
+use super::{Description, Findings, Layout, compare};
+use crate::codec::named::{Codec, Postcard};
+
+/// Returns why one type would misread the records of another.
+fn layout_conflict(stored: &str, reading: &str) -> Option<String> {
+    let [stored, reading] = [stored, reading].map(|it| Layout::parse(it.as_bytes()).unwrap());
+    compare(&stored, &reading).err()
+}
+
+fn text_of(layout: &Layout) -> String {
+    String::from_utf8(layout.to_text()).unwrap()
+}
+
+/// Returns what these messages show of their type, without any sample.
+fn learn<T: crate::codec::message::Message>(messages: &[T]) -> Description {
+    let mut description = Description::unknown();
+    for message in messages {
+        let (mut bytes, mut findings) = (Vec::new(), Findings::default());
+        Postcard.encode(message, &mut bytes).unwrap();
+        let copy: T = description.read(&bytes, &mut findings).unwrap();
+        assert_eq!((postcard::to_stdvec(&copy).unwrap(), findings.has_varied), (bytes, false));
+    }
+    description
+}
 
 /// Declares types, and returns the layout of the one named `T`.
 macro_rules! of {
-    (= $type:ty) => { layout::<$type>().unwrap() };
+    (= $type:ty) => { text_of(Description::of::<$type>().layout()) };
     ($($item:item)*) => {{
         $(#[derive(Serialize, Deserialize)] $item)*
         of!(= T)
@@ -45,7 +68,7 @@ fn the_text_of_a_layout_is_fixed() {
         r#"{"root":0,"types":[{"enum":[{"names":["A"],"type":1},{"names":["B"],"type":4}]},"#,
         r#"{"struct":[{"names":["x","y"],"type":2},{"names":["z"],"type":3}]},{"option":0},{"map":[6,8]},"#,
         r#"{"struct":[{"type":5},{"type":9},{"type":10}]},{"open_enum":[{"names":["C"],"type":11}]},"#,
-        r#"{"scalar":"text"},{"scalar":"u8"},{"sequence":7},"any","unknown",{"struct":[]}]}"#,
+        r#"{"scalar":"text"},{"scalar":"u8"},{"sequence":7},"any","unknown",{"struct":[]}],"covers":false}"#,
     );
     assert_eq!(text, expected);
 
@@ -115,7 +138,7 @@ fn a_type_needs_names_only_if_no_value_works() {
         (of! { = (Option<Value>, Vec<Value>, std::collections::HashMap<Value, Value>) }, false),
         (of! { struct T { #[serde(skip)] _a: Value, b: Picky } }, false),
     ] {
-        assert_eq!(needs_names(&layout), expected, "{layout}");
+        assert_eq!(Layout::parse(layout.as_bytes()).unwrap().needs_names(), expected, "{layout}");
         assert_eq!(layout_conflict(&layout, &layout), None);
     }
 }
@@ -133,8 +156,46 @@ fn any_text_gets_an_answer() {
 
     let wild = r#"{"root":0,"types":[{"struct":[{"type":9}]}]}"#;
     for text in ["", "{}", r#"{"root":1,"types":[]}"#, wild, &"[".repeat(100_000)] {
-        assert!(layout_conflict(text, &of!(= u8)).is_some());
-        assert!(layout_conflict(&of!(= u8), text).is_some());
-        assert!(!needs_names(text));
+        assert!(Layout::parse(text.as_bytes()).is_none());
     }
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+enum Tree {
+    #[serde(alias = "Bud", alias = "Tip")]
+    Leaf,
+    Fork {
+        #[serde(alias = "a", alias = "z")]
+        left: Box<Self>,
+        #[serde(skip)]
+        _cache: u8,
+        rest: BTreeMap<String, (Option<Self>, CString)>,
+    },
+    #[serde(other)]
+    Other,
+}
+
+#[test]
+fn real_messages_show_what_a_trace_does() {
+    let rest = [("b".into(), (Some(Tree::Other), c"c".into()))].into();
+    let learned = learn(&[Tree::Fork { left: Tree::Leaf.into(), _cache: 0, rest }]);
+    let traced = Description::of::<Tree>();
+    assert!(learned.is_complete() && traced.is_complete() && !learn(&[Tree::Leaf]).is_complete());
+    for (stored, reading) in [(&learned, &traced), (&traced, &learned)] {
+        let comparison = compare(stored.layout(), reading.layout()).unwrap();
+        assert!(!comparison.adds && !comparison.is_in_doubt());
+    }
+}
+
+#[test]
+fn a_merge_keeps_what_each_side_knows_and_does_not_swell() {
+    let fork = Tree::Fork { left: Tree::Other.into(), _cache: 0, rest: BTreeMap::new() };
+    let (forks, leaves) = (learn(&[fork]), learn(&[Tree::Leaf]));
+    let (mut stored, mut sizes) = (forks.layout().clone(), Vec::new());
+    for own in [&leaves, &forks].repeat(5) {
+        stored = compare(&stored, own.layout()).unwrap().merge(&stored, own.layout());
+        assert!([&leaves, &forks].iter().all(|it| !compare(&stored, it.layout()).unwrap().adds));
+        sizes.push(text_of(&stored).len());
+    }
+    assert_eq!(sizes[2..4], sizes[8..]);
 }

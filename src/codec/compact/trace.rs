@@ -5,7 +5,7 @@
 //!
 //! Further runs *probe* each name of a field or variant. Two names that select the same one reveal an alias.
 
-use std::any::TypeId;
+use std::any::{TypeId, type_name};
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -89,10 +89,24 @@ impl<'de> de::MapAccess<'de> for Probe {
 }
 
 /// Where a part stands.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Place {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Place {
     pub(super) container: usize,
     pub(super) index: usize,
+}
+
+/// The type of a container's visitor, its kind, its names and its count of parts.
+pub(super) type ContainerKey = (TypeId, Kind, Names, usize);
+
+pub(super) fn is_derived<V>() -> bool {
+    type_name::<V>().contains("::deserialize::__Visitor")
+}
+
+/// Whether a visitor asks for the same types in each message. A handwritten one may choose by what it has read.
+pub(super) fn asks_alike<V>(kind: Kind) -> bool {
+    matches!(kind, Kind::Option | Kind::Newtype | Kind::Enum)
+        || is_derived::<V>()
+        || type_name::<V>().starts_with("serde_core::")
 }
 
 /// The variant that an enum takes beside the route. It changes until a variant has given a value.
@@ -106,7 +120,9 @@ struct Choice {
 pub(super) struct Tracer {
     pub(super) shape: Shape,
     /// The containers by the type of their visitor, which closes the circles of a recursive type.
-    known: HashMap<(TypeId, Kind, Names, usize), usize>,
+    pub(super) known: HashMap<ContainerKey, usize>,
+    /// A visitor may ask for other types in a real message.
+    pub(super) may_vary: bool,
     choices: HashMap<usize, Choice>,
     pub(super) routes: VecDeque<Vec<Place>>,
     /// Where this run is to go.
@@ -200,6 +216,7 @@ impl Tracer {
         let container = *self.known.entry((typeid::of::<V>(), kind, names, len)).or_insert(next);
         if container == next {
             self.shape.containers.push(Container { kind, names, parts: vec![Part::Unknown; len] });
+            self.may_vary |= !asks_alike::<V>(kind);
             self.ways.push((self.path.clone(), self.is_retry));
             for index in 0..len {
                 self.routes.push_back([&self.path[..], &[Place { container, index }]].concat());

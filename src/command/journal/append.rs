@@ -99,7 +99,8 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
     drop(bar);
 
     // A failure of the journal is the cause of a send that has failed.
-    let count = journal.stats().records;
+    let stats = journal.stats();
+    let count = stats.records - stats.refused;
     let last = closed.map_err(Error::from).and_then(|last| sent.map(|()| last));
     let last = last.map_err(|cause| Error::Stored(count, cause.into()))?;
     if !args.quiet {
@@ -158,7 +159,12 @@ impl Sending<'_> {
         let mut buffer = vec![0; READ_BYTES];
         let mut line = Vec::new();
         loop {
-            bar.set_position(self.journal.stats().records);
+            let stats = self.journal.stats();
+            bar.set_position(stats.records);
+            if stats.refused > 0 {
+                // The close has the cause.
+                return Ok(());
+            }
             self.journal.failure().map_or(Ok(()), Err)?;
             let Some(len) = read_input(signals, &mut buffer)? else { continue };
             if len == 0 {

@@ -1,20 +1,22 @@
 //! `mainspring journal create`: makes a stream from a journal.
 
+use std::env;
 use std::path::PathBuf;
 
 use clap::value_parser;
 use mainspring::Seq;
 use mainspring::journal::{self, StreamRefusal};
 
-use super::Error;
 use super::output::byte_progress;
 use super::stream::{StreamArgs, URL_HELP};
+use super::{Error, monitor};
 use crate::command::terminal::say;
 use crate::command::values::{number, size_within};
 
 /// Create a stream of NATS JetStream, and upload a closed journal into it, for mirrors and standbys.
 ///
-/// The servers need version 2.15 or later, and `sync_interval: always`. The folder becomes a copy of the stream.
+/// The servers need version 2.15 or later, and `sync_interval: always`. Give --monitor to have that checked, or
+/// --trust-sync. The folder becomes a copy of the stream.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
@@ -33,6 +35,14 @@ pub(super) struct Args {
     #[arg(long, value_name = "SIZE", value_parser = size_within(1, 1 << 62))]
     max_bytes: Option<u64>,
 
+    /// Check that the servers with these monitoring addresses sync each message
+    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = monitor::address)]
+    monitor: Vec<String>,
+
+    /// Vouch that each server syncs each message, in place of that check. MAINSPRING_TRUST_SYNC=1 does the same
+    #[arg(long)]
+    trust_sync: bool,
+
     /// Show only errors
     #[arg(short, long)]
     quiet: bool,
@@ -43,14 +53,17 @@ pub(super) struct Args {
 
 const AFTER_HELP: &str = "\
 Examples:
-  mainspring journal create nats://one,two,three/book book
-  mainspring journal create nats://localhost/book book --replicas 1
+  mainspring journal create nats://one,two,three/book book --monitor one:8222,two:8222,three:8222
+  mainspring journal create nats://localhost/book book --replicas 1 --trust-sync
 
 Exit status: 0 if the stream has the whole journal, 1 if it exists already or after another
 error, and 2 for wrong usage. After an interruption, run it again.";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {
-    let mut stream = args.stream.at(&args.url)?;
+    let mut stream = args.stream.at(&args.url)?.monitors(&args.monitor);
+    if args.trust_sync || env::var_os("MAINSPRING_TRUST_SYNC").is_some_and(|it| it == "1") {
+        stream = stream.trust_sync();
+    }
     if let Some(bytes) = args.max_bytes {
         stream = stream.max_bytes(bytes);
     }

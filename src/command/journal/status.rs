@@ -5,10 +5,10 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use indicatif::HumanBytes;
-use mainspring::journal::{ServerStatus, StreamStatus};
+use mainspring::journal::{ServerSettings, ServerStatus, StreamStatus};
 use serde_json::{Value, json};
 
-use super::monitor::{Settings, Storage};
+use super::monitor::Storage;
 use super::stream::{StreamArgs, URL_HELP};
 use super::{Error, monitor};
 use crate::command::json::print_line;
@@ -49,7 +49,7 @@ healthy, so for a service also read `writer` of --json.";
 struct Report {
     status: StreamStatus,
     /// The servers that --monitor has checked, by their names.
-    checked: BTreeMap<String, Settings>,
+    checked: BTreeMap<String, ServerSettings>,
     faults: Vec<String>,
 }
 
@@ -81,18 +81,18 @@ fn say_faults(faults: &[String]) {
 }
 
 /// Returns the servers behind these monitoring addresses, and their faults.
-fn check_servers(monitors: &[String]) -> (BTreeMap<String, Settings>, Vec<String>) {
+fn check_servers(monitors: &[String]) -> (BTreeMap<String, ServerSettings>, Vec<String>) {
     let mut checked = BTreeMap::new();
     let mut faults = Vec::new();
     for address in monitors {
-        match monitor::settings_at(address) {
+        match ServerSettings::at(address) {
             Ok(settings) => _ = checked.insert(settings.name.clone(), settings),
             Err(error) => faults.push(format!("cannot check {address}: {error}")),
         }
     }
 
-    for Settings { name, syncs_always, storage } in checked.values() {
-        let Some(storage) = storage else {
+    for server @ ServerSettings { name, syncs_always, .. } in checked.values() {
+        let Some(storage) = Storage::of(server) else {
             faults.push(format!(
                 "JetStream is off on the server {name:?}. A server turns it off when its disk is full; then free \
                  that disk, and start the server again"
@@ -117,7 +117,7 @@ fn check_servers(monitors: &[String]) -> (BTreeMap<String, Settings>, Vec<String
 impl Report {
     fn of(
         status: StreamStatus,
-        checked: BTreeMap<String, Settings>,
+        checked: BTreeMap<String, ServerSettings>,
         of_servers: Vec<String>,
     ) -> Self {
         let mut faults = Vec::new();
@@ -161,7 +161,7 @@ impl Report {
             let role = if server.is_leader { "leader" } else { "replica" };
             let state = if server.is_current { "current" } else { "offline or behind" };
             let settings = self.checked.get(&server.name);
-            let room = settings.and_then(|it| it.storage).map(|it| it.to_string());
+            let room = settings.and_then(Storage::of).map(|it| it.to_string());
             let syncs = match settings.map(|it| it.syncs_always) {
                 Some(true) => "always",
                 Some(false) => "late",
@@ -189,7 +189,7 @@ impl Report {
                 "is_leader": server.is_leader,
                 "is_current": server.is_current,
                 "syncs_always": settings.map(|it| it.syncs_always),
-                "room_bytes": settings.and_then(|it| it.storage).map(Storage::room),
+                "room_bytes": settings.and_then(Storage::of).map(Storage::room),
             })
         };
         json!({

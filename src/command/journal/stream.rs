@@ -95,10 +95,16 @@ impl StreamArgs {
         if let Some(password) =
             secret(self.password_file.as_deref(), "--password-file", PASSWORD_VARIABLE)?
         {
-            stream = stream.password(password);
+            stream = match regular(&self.password_file) {
+                Some(file) => stream.password_file(file),
+                None => stream.password(password),
+            };
         }
         if let Some(token) = secret(self.token_file.as_deref(), "--token-file", TOKEN_VARIABLE)? {
-            stream = stream.token(token);
+            stream = match regular(&self.token_file) {
+                Some(file) => stream.token_file(file),
+                None => stream.token(token),
+            };
         }
         if let Some(file) = &self.nkey_file {
             stream = stream.nkey_file(file);
@@ -125,6 +131,11 @@ impl StreamArgs {
         }
         Ok(stream)
     }
+}
+
+/// Returns the file if each connection can read it again. A pipe gives its secret only once.
+fn regular(file: &Option<PathBuf>) -> Option<&Path> {
+    file.as_deref().filter(|file| file.is_file())
 }
 
 /// Reads a secret from the file of an option, or else from a variable. Other users can see a process's arguments.

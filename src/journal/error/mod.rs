@@ -117,7 +117,7 @@ pub enum Error {
     },
     /// The sequence numbers do not rise: the engine has started too low, or two inputs have got one broadcast.
     Order {
-        /// The number of the message, or the engine's clock.
+        /// The number of a message, or the engine's clock.
         seq: Seq,
         /// The number of the last record.
         last: Seq,
@@ -129,7 +129,7 @@ pub enum Error {
         /// The error of the codec.
         source: Arc<dyn error::Error + Send + Sync>,
     },
-    /// An encoded message has more than [`RECORD_BYTES_MAX`] bytes.
+    /// An encoded message has more than [`RECORD_BYTES_MAX`] bytes, or exceeds the process's limit on the size of files.
     TooLarge {
         /// The number of the message.
         seq: Seq,
@@ -164,7 +164,7 @@ pub enum Error {
         /// The segment in which that shows, or the folder's file `stream`.
         file: PathBuf,
     },
-    /// The type of the messages would read the stored records of its schema as other values.
+    /// The type of the messages would read the stored records of its schema as other values, or lacks a variant of one.
     OtherType {
         /// The name of the schema.
         schema: String,
@@ -278,7 +278,8 @@ impl fmt::Display for Error {
             }
             Self::OtherSchema { expected, found, after } => write!(
                 f,
-                "the records after number {after} have the schema {found}, not {expected}"
+                "the records after number {after} have the schema {found}, not {expected}; a new schema begins \
+                 behind a snapshot at the last record of the old one"
             ),
             Self::Name { name } => {
                 write!(f, "the name of a schema or codec needs 1 to 255 bytes: {name:?}")
@@ -295,10 +296,14 @@ impl fmt::Display for Error {
             ),
             Self::Order { seq, last } => write!(
                 f,
-                "the engine is at number {seq}, and the journal at {last}: \
+                "the engine has assigned number {seq}, and the journal is at {last}: start the journal first, or \
                  build the engine with `start_after(journal.last())`"
             ),
             Self::Codec { seq, source } => write!(f, "the codec refuses message {seq}: {source}"),
+            Self::TooLarge { seq, bytes } if *bytes <= RECORD_BYTES_MAX => write!(
+                f,
+                "message {seq} has {bytes} bytes, too many for this process's limit on the size of files"
+            ),
             Self::TooLarge { seq, bytes } => {
                 write!(f, "message {seq} has {bytes} bytes; a record holds {RECORD_BYTES_MAX}")
             }

@@ -42,6 +42,8 @@ pub enum StreamRefusal {
     OldFolder(PathBuf),
     /// A message has this version of the format, which this release does not know.
     Version(u8),
+    /// A new stream needs servers that sync each message, and the text says why that is not known of these.
+    Unsynced(String),
 }
 
 impl fmt::Display for StreamRefusal {
@@ -97,6 +99,12 @@ impl fmt::Display for StreamRefusal {
             Self::OldFolder(folder) => write!(
                 f,
                 "{folder:?} ends before the stream begins; mirror the stream into an empty folder"
+            ),
+            Self::Unsynced(cause) => write!(
+                f,
+                "{cause}. A loss of power can take confirmed records unless the settings of each server have \
+                 `jetstream {{ sync_interval: always }}`. Have that checked at their monitoring addresses \
+                 (`monitors`, --monitor), or vouch for it (`trust_sync`, --trust-sync)"
             ),
             Self::Version(version) => {
                 write!(f, "a message has version {version} of the format; upgrade this program")

@@ -9,11 +9,12 @@
 use std::ops::Range;
 use std::time::SystemTime;
 
-use super::folder::Folder;
+use super::folder::{Folder, Presence};
 use super::format::{Head, Id, take_record};
+use super::message_type::MessageType;
 use super::segment::Segment;
-use super::shapes::MessageType;
 use crate::Seq;
+use crate::codec::named::Codec;
 use crate::journal::entry::{Entry, Record, Schema};
 use crate::journal::error::{Error, Result};
 
@@ -23,7 +24,7 @@ pub(in crate::journal) struct Cursor {
     segment: Segment,
     /// The type that each segment has to fit, if any.
     expected: Option<MessageType>,
-    /// Whether a writer can still replace the segment, as one with another schema does while that is empty.
+    /// Whether a writer can still replace the segment or its shape, as it may while the segment is empty.
     is_replaceable: bool,
     /// Whether the comparison with the expected type waits for the next record.
     is_unchecked: bool,
@@ -58,18 +59,31 @@ impl Cursor {
             found.copied().ok_or(Error::Pruned { first })
         })?;
         check_schema(&segment, expected.as_ref(), after)?;
+        Ok(Self { expected, ..Self::new(folder, segment, after) })
+    }
+
+    /// Opens a cursor for any type, in the segment of this name, which has the records after that number.
+    pub(super) fn in_segment(folder: Folder, name: Seq, after: Seq) -> Result<Self> {
+        match Segment::open(&folder, name, None)? {
+            Some(segment) => Ok(Self::new(folder, segment, after)),
+            // A listing tells what has become of it.
+            None => Self::open(folder, None, after),
+        }
+    }
+
+    fn new(folder: Folder, segment: Segment, after: Seq) -> Self {
         let (passed, time) = (segment.position.last, segment.position.time.into());
-        Ok(Self {
+        Self {
             folder,
             segment,
-            expected,
+            expected: None,
             is_replaceable: true,
             is_unchecked: false,
             returned: after,
             passed,
             records: 0..0,
             time,
-        })
+        }
     }
 
     /// Opens the folder of a mirror. At the head, any type will do until a record comes: the next writer may have it.
@@ -99,22 +113,29 @@ impl Cursor {
         Ok(())
     }
 
-    /// The writer of this process has begun its segment, and replaces none.
-    pub(in crate::journal) fn trust_segment(&mut self) {
-        self.is_replaceable = false;
+    /// Prepares a cursor whose type is that of this process's writer. Only a larger shape replaces its segment.
+    pub(in crate::journal) fn follow_writer(&mut self, head: &Head) -> Result {
+        self.is_replaceable = !self.is_type_settled() && self.segment.header.after >= head.last;
+        self.compare_shape(head)
+    }
+
+    /// Compares the reader's type with the shape of its first records.
+    fn compare_shape(&mut self, head: &Head) -> Result {
+        let start = self.segment.header.after;
+        let Some(expected) = self.expected.as_mut().filter(|it| it.has_shapes()) else {
+            return Ok(());
+        };
+        expected.forget_shape();
+        let shapes = self.folder.list()?.shapes;
+        let name = shapes.into_iter().rfind(|it| *it <= start && *it < head.last);
+        enter_shape(expected, &self.folder, name, &self.segment)
     }
 
     /// Compares the reader's type with that of its first records, and reads up to them. From then on, the cursor
     /// notices it if the history before them changes.
     pub(super) fn begin(&mut self, head: &Head) -> Result {
-        let start = self.segment.header.after;
-        if let Some(expected) = self.expected.as_ref().filter(|it| it.shape.is_some())
-            && let Some(after) =
-                self.folder.list()?.shapes.into_iter().rfind(|it| *it <= start && *it < head.last)
-        {
-            expected.compare(&self.folder, self.id(), after)?;
-        }
-        if self.returned > start {
+        self.compare_shape(head)?;
+        if self.returned > self.segment.header.after {
             self.read_in_segment(head)?;
         }
         Ok(())
@@ -193,11 +214,32 @@ impl Cursor {
         &self.segment.buffer()[message]
     }
 
-    /// Moves behind the record that was found.
+    /// Whether a message that the codec decodes needs no further check.
     #[inline]
-    pub(in crate::journal) fn pass(&mut self, found: &Found) {
+    pub(in crate::journal) fn is_type_settled(&self) -> bool {
+        self.expected.as_ref().is_none_or(MessageType::is_settled)
+    }
+
+    /// Decodes the message that was found, and compares its type with the shape.
+    #[inline(never)]
+    pub(in crate::journal) fn decode_checked<T: 'static>(
+        &mut self,
+        codec: &dyn Codec<T>,
+        seq: Seq,
+        message: Range<usize>,
+    ) -> Result<T> {
+        let bytes = &self.segment.buffer()[message];
+        match &mut self.expected {
+            Some(expected) => expected.decode(codec, seq, bytes),
+            None => codec.decode(bytes).map_err(|it| Error::Codec { seq, source: it.into() }),
+        }
+    }
+
+    /// Moves behind the record that was found. Returns its bytes.
+    #[inline]
+    pub(in crate::journal) fn pass(&mut self, found: &Found) -> usize {
         (self.returned, self.passed) = (found.entry.seq, found.entry.seq);
-        self.records.start = found.rest;
+        found.rest - std::mem::replace(&mut self.records.start, found.rest)
     }
 
     /// Returns the next entry up to a head, and moves behind it.
@@ -314,12 +356,30 @@ impl Cursor {
             return Err(segment.diverged());
         }
         check_schema(&segment, self.expected.as_ref(), after)?;
-        if let Some(expected) = &self.expected {
-            expected.compare(&self.folder, self.id(), after)?;
+        if let Some(expected) = self.expected.as_mut().filter(|it| it.has_shapes()) {
+            enter_shape(expected, &self.folder, Some(after), &segment)?;
         }
         self.segment = segment;
         Ok(())
     }
+}
+
+/// Has a type go on with the shape of this name, if there is one. Fails if it may have been pruned with the segment.
+fn enter_shape(
+    expected: &mut MessageType,
+    folder: &Folder,
+    name: Option<Seq>,
+    segment: &Segment,
+) -> Result {
+    let is_found =
+        name.map_or(Ok(false), |name| expected.enter_shape(folder, segment.header.id, name))?;
+    if !is_found
+        && matches!(segment.file().presence()?, Presence::Deleted)
+        && let Some(&first) = folder.list()?.segments.first()
+    {
+        return Err(Error::Pruned { first });
+    }
+    Ok(())
 }
 
 fn check_schema(segment: &Segment, expected: Option<&MessageType>, after: Seq) -> Result {

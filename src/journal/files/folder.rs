@@ -51,7 +51,7 @@ fn number_in(name: &str, ending: &str) -> Option<Seq> {
 
 /// The files of a journal. The numbers are sorted.
 #[derive(Default)]
-pub(super) struct Listing {
+pub(in crate::journal) struct Listing {
     pub(super) segments: Vec<Seq>,
     pub(super) snapshots: Vec<Seq>,
     pub(super) shapes: Vec<Seq>,
@@ -81,6 +81,14 @@ impl Listing {
     pub(super) fn segments_behind(&self, name: Option<Seq>) -> &[Seq] {
         &self.segments[self.segments.partition_point(|other| Some(*other) <= name)..]
     }
+}
+
+/// What the statistics tell of the files.
+#[derive(Clone, Copy, Default)]
+pub(in crate::journal) struct Inventory {
+    pub(in crate::journal) bytes: u64,
+    /// The newest snapshot, and when it was written.
+    pub(in crate::journal) snapshot: Option<(Seq, SystemTime)>,
 }
 
 /// The writer's lock, which is held until this is dropped.
@@ -195,7 +203,7 @@ impl Folder {
     }
 
     /// Lists the files. A folder that does not exist has none.
-    pub(super) fn list(&self) -> Result<Listing> {
+    pub(in crate::journal) fn list(&self) -> Result<Listing> {
         let is_ours = |name: &str| {
             name == HEAD
                 || [SEGMENT, SNAPSHOT, SHAPE].iter().any(|it| number_in(name, it).is_some())
@@ -218,6 +226,16 @@ impl Folder {
         listing.snapshots.sort();
         listing.shapes.sort();
         Ok(listing)
+    }
+
+    pub(in crate::journal) fn take_inventory(&self) -> Inventory {
+        let mut inventory = Inventory::default();
+        for (name, bytes, written_at) in self.disk.measure() {
+            inventory.bytes += bytes;
+            let snapshot = number_in(&name, SNAPSHOT).map(|seq| (seq, written_at));
+            inventory.snapshot = inventory.snapshot.max(snapshot);
+        }
+        inventory
     }
 
     /// Lists the files, and fails unless they are those of a journal. Other programs have files named `head`, too.

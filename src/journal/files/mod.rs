@@ -1,4 +1,4 @@
-//! The files of a journal. Nothing here knows threads, channels or the type of the messages.
+//! The files of a journal. Nothing here knows threads or channels.
 //!
 //! ```text
 //!   N.log        header │ block │ block │ …       a segment: the records after number N
@@ -20,7 +20,8 @@
 //! | `format` | the bytes, without I/O |
 //! | `disk/` | the calls of the system, behind a trait |
 //! | `folder` | the names of the files; creating a file durably; the head |
-//! | `framed`, `shapes` | files that are written whole; the types that have written the records |
+//! | `framed`, `shapes` | files that are written whole; the shapes of the records |
+//! | `message_type` | a program's type beside these shapes |
 //! | `segment` | reading the blocks of one segment |
 //! | `cursor` | reading the records of all segments, up to the head |
 //! | `shape_in_use` | the shape of a cursor's records |
@@ -29,6 +30,7 @@
 //! | `upstream` | the stream that gets each change first, as the files see it |
 //! | `appender/` | writing blocks and segments |
 //! | `recovery` | telling a torn tail from damage, and opening for writing |
+//! | `trial` | whether a writer's type can read what is stored |
 //! | `snapshots` | saving, loading and pruning |
 //! | `tools/` | checking, repairing and copying a whole journal |
 //! | `mirrored/` | a folder as the copy of a stream |
@@ -39,6 +41,7 @@ mod disk;
 mod folder;
 mod format;
 mod framed;
+mod message_type;
 #[cfg(feature = "jetstream")]
 pub(super) mod mirrored;
 mod recovery;
@@ -48,21 +51,22 @@ mod shape_in_use;
 mod shapes;
 mod snapshots;
 mod tools;
+mod trial;
 mod upstream;
 mod watch;
 
 pub(super) use appender::Appender;
-pub(super) use cursor::Cursor;
+pub(super) use cursor::{Cursor, Found};
 pub use disk::{Disk, DiskFile, Writes};
 pub use folder::Folder;
 #[cfg(feature = "jetstream")]
 pub(super) use folder::ThreadStart;
-pub(super) use folder::{Lock, POLL};
+pub(super) use folder::{Inventory, Lock, POLL};
 pub(super) use format::{BlockBuffer, Head, Id, Time};
+pub(super) use message_type::MessageType;
 pub(super) use recovery::Recovered;
 pub use search::{seq_before, seq_before_last};
 pub(super) use shape_in_use::ShapeInUse;
-pub(super) use shapes::MessageType;
 pub use snapshots::{latest_snapshot, prune, snapshot_at};
 pub use tools::{Copied, Cut, Repair, Report, SegmentReport, check, copy, cut};
 #[cfg(feature = "jetstream")]

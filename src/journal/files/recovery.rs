@@ -18,10 +18,13 @@ use super::appender::{Appender, create_segment};
 use super::folder::{File, Folder, Listing, Lock, segment_name, shape_name, snapshot_name};
 use super::format::{Head, Id, SegmentHeader, Time};
 use super::framed::Framed;
+use super::message_type::MessageType;
 use super::segment::{Position, Rest, Segment};
-use super::shapes::MessageType;
+use super::shapes::Shape;
+use super::trial::Trial;
 use crate::Seq;
 use crate::base::log;
+use crate::codec::named::Codec;
 use crate::journal::entry::Schema;
 use crate::journal::error::{Error, Result, damage_apart};
 
@@ -38,8 +41,6 @@ pub(in crate::journal) struct Recovered {
     /// The schema of the last record. A start that has recorded nothing does not count.
     pub(in crate::journal) schema: Schema,
     listing: Listing,
-    /// Whether the writer's type differs from that of the last record.
-    has_new_shape: bool,
 }
 
 impl Recovered {
@@ -47,24 +48,48 @@ impl Recovered {
         self.listing.snapshots.last().copied()
     }
 
-    /// Makes this process the writer, for records of the type that the journal was opened with.
-    pub(in crate::journal) fn begin(&mut self, folder: &Folder, messages: &MessageType) -> Result {
+    /// Fails if a type would misread a record. Otherwise returns why it cannot read one behind the newest snapshot.
+    pub(in crate::journal) fn try_type<T: 'static>(
+        &self,
+        folder: &Folder,
+        messages: &mut MessageType,
+        codec: &dyn Codec<T>,
+    ) -> Result<Option<Error>> {
+        let (id, head) = (self.appender.id(), self.appender.head());
+        Trial { folder, id, listing: &self.listing, head, messages, codec }.run()
+    }
+
+    /// Makes this process the writer, and stores a snapshot.
+    pub(in crate::journal) fn save(&mut self, folder: &Folder, seq: Seq, state: &[u8]) -> Result {
+        self.appender.claim()?;
+        folder.save(self.appender.id(), seq, state, self.appender.upstream.as_deref())?;
+        self.listing.snapshots.push(seq);
+        self.listing.snapshots.sort();
+        Ok(())
+    }
+
+    /// Makes this process the writer, for records of the type that was [tried](Self::try_type).
+    pub(in crate::journal) fn begin(
+        &mut self,
+        folder: &Folder,
+        messages: &mut MessageType,
+    ) -> Result {
         let appender = &mut self.appender;
         appender.claim()?;
         let (id, last) = (appender.id(), appender.head().last);
-        let new_shape = || self.has_new_shape.then(|| messages.shape_after(last));
+        let new_shape = messages.grow_shape()?.map(|content| Shape { after: last, content });
         let write_shapes = || {
             folder.remove_unused_shapes(&self.listing, last)?;
-            new_shape().map_or(Ok(()), |shape| shape.write(folder, id))
+            new_shape.as_ref().map_or(Ok(()), |shape| shape.write(folder, id))
         };
 
         let mut needs_segment =
-            *appender.schema() != messages.schema || self.has_new_shape && appender.has_records();
+            *appender.schema() != messages.schema || new_shape.is_some() && appender.has_records();
         if appender.upstream.is_some() {
             // Mirrors learn of shapes only with a segment.
-            needs_segment |= self.has_new_shape || self.listing.shapes.last() >= Some(&last);
+            needs_segment |= new_shape.is_some() || self.listing.shapes.last() >= Some(&last);
             let stored = folder.shape_of(id, &self.listing, last)?;
-            appender.shape = new_shape().or(stored);
+            appender.shape = new_shape.clone().or(stored);
         }
         if needs_segment {
             appender.begin_segment(messages.schema.clone(), write_shapes)
@@ -84,26 +109,24 @@ pub(super) struct Chain {
 
 impl Folder {
     /// Opens the journal for writing. If there is none, creates one with this schema.
-    pub(in crate::journal) fn recover(&self, messages: &MessageType) -> Result<Recovered> {
+    pub(in crate::journal) fn recover(&self, own: &Schema) -> Result<Recovered> {
         self.make()?;
         let lock = self.lock();
         let lock = self.refuse_mirrored().and(lock)?;
         self.sync_parents()?;
-        self.recover_locked(lock, messages)
+        self.recover_locked(lock, own)
     }
 
-    pub(super) fn recover_locked(&self, lock: Lock, messages: &MessageType) -> Result<Recovered> {
+    pub(super) fn recover_locked(&self, lock: Lock, own: &Schema) -> Result<Recovered> {
         let listing = self.list()?;
         let (appender, schema) = if listing.is_empty() {
-            (self.create_journal(&messages.schema)?, messages.schema.clone())
+            (self.create_journal(own)?, own.clone())
         } else {
             self.reopen(&listing)?
         };
-        let schema = if schema == Schema::UNSET { messages.schema.clone() } else { schema };
+        let schema = if schema == Schema::UNSET { own.clone() } else { schema };
         self.remove_temporary(&listing)?;
-        let has_new_shape =
-            messages.compare_all(self, appender.id(), &listing, appender.head().last)?;
-        Ok(Recovered { lock, appender, schema, listing, has_new_shape })
+        Ok(Recovered { lock, appender, schema, listing })
     }
 
     pub(super) fn create_journal(&self, schema: &Schema) -> Result<Appender> {

@@ -139,32 +139,15 @@ impl Folder {
         for &start in names.iter().rev() {
             while count > 0 && end > start {
                 let after = Seq::new(end.get().saturating_sub(stretch)).max(start);
-                let (found, _) = self.pass_messages(after, end, u64::MAX, &head)?;
+                let cursor = || Cursor::in_segment(self.clone(), start, after);
+                let (found, _) = pass_messages(cursor()?, end, u64::MAX, &head)?;
                 if found >= count {
-                    return Ok(self.pass_messages(after, end, found - count, &head)?.1);
+                    return Ok(pass_messages(cursor()?, end, found - count, &head)?.1);
                 }
                 (count, end, stretch) = (count - found, after, stretch.saturating_mul(2));
             }
         }
         Ok(end)
-    }
-
-    /// Passes up to `max` messages between two numbers. Returns their count, and the number in front of the next one.
-    fn pass_messages(&self, after: Seq, up_to: Seq, max: u64, head: &Head) -> Result<(u64, Seq)> {
-        let mut cursor = Cursor::open(self.clone(), None, after)?;
-        let (mut count, mut passed) = (0, after);
-        while passed < up_to
-            && let Some(entry) = cursor.skim(head)?.filter(|it| it.seq <= up_to)
-        {
-            if matches!(entry.record, Record::Message(_)) {
-                if count == max {
-                    break;
-                }
-                count += 1;
-            }
-            passed = entry.seq;
-        }
-        Ok((count, passed))
     }
 
     /// Counts the records between two numbers. Also returns the time of the record behind them.
@@ -253,4 +236,21 @@ impl Folder {
         }
         Ok(bytes.saturating_sub(start.offset))
     }
+}
+
+/// Passes up to `max` messages up to a number. Returns their count, and the number in front of the next one.
+fn pass_messages(mut cursor: Cursor, up_to: Seq, max: u64, head: &Head) -> Result<(u64, Seq)> {
+    let (mut count, mut passed) = (0, cursor.returned());
+    while passed < up_to
+        && let Some(entry) = cursor.skim(head)?.filter(|it| it.seq <= up_to)
+    {
+        if matches!(entry.record, Record::Message(_)) {
+            if count == max {
+                break;
+            }
+            count += 1;
+        }
+        passed = entry.seq;
+    }
+    Ok((count, passed))
 }

@@ -1,26 +1,17 @@
 //! The shapes of the types that have written a journal.
 //!
-//! A writer whose type differs from that of the last record stores `N.shape`, and begins the segment `N.log`. So a
-//! reader has to look for a new shape only when it enters a segment. A shape without a record behind it binds nothing.
+//! Before a record that the last shape does not describe, a writer stores `N.shape`, and begins the segment `N.log`. So
+//! a reader has to look for a new shape only when it enters a segment. A shape without a record binds nothing.
 
 use super::folder::{Folder, Listing, shape_name};
 use super::format::{Id, SegmentHeader};
 use super::framed::Framed;
 use crate::Seq;
-use crate::codec::compact::layout_conflict;
-use crate::codec::named::Codec;
 use crate::journal::entry::Schema;
-use crate::journal::error::{Error, Result};
-
-/// The messages that a program writes or reads.
-#[derive(Clone)]
-pub(in crate::journal) struct MessageType {
-    pub(in crate::journal) schema: Schema,
-    /// None if the codec has no shapes, or nothing has to be compared.
-    pub(in crate::journal) shape: Option<String>,
-}
+use crate::journal::error::Result;
 
 /// The content of `N.shape`, with its N.
+#[derive(Clone)]
 pub(super) struct Shape {
     pub(super) after: Seq,
     pub(super) content: Vec<u8>,
@@ -42,53 +33,16 @@ impl Shape {
     }
 }
 
-impl MessageType {
-    pub(in crate::journal) fn of<T>(schema: &str, codec: &impl Codec<T>) -> Self {
-        let schema = Schema { name: schema.into(), codec: codec.name().into() };
-        Self { schema, shape: codec.layout() }
-    }
-
-    /// Fails if this type would misread the records of a stored shape. Returns whether that shape is its own.
-    pub(super) fn compare(&self, folder: &Folder, id: Id, after: Seq) -> Result<bool> {
-        let Some(own) = &self.shape else { return Ok(false) };
-        let content = Framed::Shape(after).read(folder, id)?.unwrap_or_default();
-        let Some(stored) = content.strip_prefix(&prefix_of(&self.schema)[..]) else {
-            return Ok(false);
-        };
-        if stored == own.as_bytes() {
-            return Ok(true);
-        }
-        match layout_conflict(&String::from_utf8_lossy(stored), own) {
-            Some(change) => Err(Error::OtherType { schema: self.schema.name.clone(), change }),
-            None => Ok(false),
-        }
-    }
-
-    /// Compares the type with each shape of the records up to `last`. Returns whether it needs a new file.
-    pub(super) fn compare_all(
-        &self,
-        folder: &Folder,
-        id: Id,
-        listing: &Listing,
-        last: Seq,
-    ) -> Result<bool> {
-        let mut is_stored = false;
-        for &after in listing.shapes.iter().filter(|after| **after < last) {
-            is_stored = self.compare(folder, id, after)?;
-        }
-        Ok(self.shape.is_some() && !is_stored)
-    }
-
-    /// Returns the shape for the records after a number.
-    pub(super) fn shape_after(&self, after: Seq) -> Shape {
-        let shape = self.shape.as_deref().unwrap_or_default();
-        Shape { after, content: [&prefix_of(&self.schema), shape.as_bytes()].concat() }
-    }
-}
-
 /// Returns what stands in front of a shape in its file.
 pub(super) fn prefix_of(schema: &Schema) -> Vec<u8> {
     [&[schema.name.len() as u8], schema.name.as_bytes()].concat()
+}
+
+impl Listing {
+    /// Returns how many shapes lie wholly in front of this segment.
+    pub(super) fn shapes_before(&self, segment: Seq) -> usize {
+        self.shapes.partition_point(|after| *after <= segment).saturating_sub(1)
+    }
 }
 
 impl Folder {

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::folder::{Folder, segment_name, snapshot_name};
+use super::folder::{Folder, Listing, segment_name, shape_name, snapshot_name};
 use super::format::{Head, Id};
 use super::framed::Framed;
 use super::upstream::{Change, Upstream, commit};
@@ -65,6 +65,14 @@ pub fn prune(folder: impl AsRef<Path>, up_to: Option<Seq>) -> Result<Vec<(PathBu
     }
     folder.remove_in_order(&names)?;
     Ok(deleted)
+}
+
+impl Listing {
+    /// Returns the number of the newest snapshot, or 0. Fails if that is below `up_to`.
+    pub(in crate::journal) fn check_saved(&self, up_to: Seq) -> Result<Seq> {
+        let newest = self.snapshots.last().copied().unwrap_or_default();
+        if up_to > newest { Err(Error::Unsaved { newest }) } else { Ok(newest) }
+    }
 }
 
 impl Folder {
@@ -144,7 +152,7 @@ impl Folder {
         Ok(Framed::Snapshot(seq).scan(&file, id, compare).is_ok() && rest == Some(&[]))
     }
 
-    /// Deletes the snapshots below a number, and the segments that end at or before it.
+    /// Deletes the snapshots below a number, the segments that end at or before it, and their shapes.
     ///
     /// The segment of the published head stays. The file `head` may name it after a loss of power.
     pub(in crate::journal) fn prune(
@@ -164,16 +172,17 @@ impl Folder {
     /// Returns the files that a prune may delete, in front of the segment `kept`.
     fn covered_files(&self, id: Id, up_to: Seq, kept: Seq) -> Result<Vec<String>> {
         let listing = self.list()?;
-        let newest = listing.snapshots.last().copied().unwrap_or(Seq::ZERO);
-        if up_to > newest {
-            return Err(Error::Unsaved { newest });
-        }
+        let newest = listing.check_saved(up_to)?;
 
-        // The snapshots go first, since they are of no use without the segments behind them.
+        // The snapshots go first, since they are of no use without the segments behind them. The shapes go last.
         let snapshots = listing.snapshots.iter().filter(|seq| **seq < up_to);
         let segments = listing.segments.windows(2).filter(|pair| pair[1] <= up_to.min(kept));
+        let first_kept =
+            listing.segments.get(segments.clone().count()).copied().unwrap_or_default();
+        let shapes = &listing.shapes[..listing.shapes_before(first_kept.min(up_to))];
         let names: Vec<_> = (snapshots.map(|seq| snapshot_name(*seq)))
             .chain(segments.map(|pair| segment_name(pair[0])))
+            .chain(shapes.iter().copied().map(shape_name))
             .collect();
 
         if !names.is_empty() {

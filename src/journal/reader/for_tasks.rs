@@ -11,8 +11,10 @@ use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll, Waker};
 use std::time::{Duration, SystemTime};
+
+use slab::Slab;
 
 use super::Reader;
 use crate::codec::error::panic_message;
@@ -20,13 +22,15 @@ use crate::error::HandledError;
 use crate::journal::backlogs::Backlog;
 use crate::journal::entry::{Entry, Record};
 use crate::journal::error::{Error, Result};
-use crate::journal::shared::Shared;
+use crate::journal::shared::{Shared, wake_all};
 use crate::journal::threads::spawn;
-use crate::sync::{Mutex, Sleep, cooperative};
+use crate::sync::{Mutex, Sleep, block_on, cooperative};
 use crate::{Follower, Forwarder, Progress, Receiver, Seq};
 
 /// The entries that the thread reads ahead.
 const READ_AHEAD: usize = 256;
+/// The thread counts the stored bytes in portions of this size, and reads at most two portions ahead.
+const PORTION_BYTES: u64 = 4 << 20;
 
 /// Reads the entries of a journal in a task, on any runtime. [`Reader::into_async`] makes it.
 ///
@@ -44,13 +48,34 @@ pub struct AsyncReader<T: Send + 'static> {
     position: Seq,
     /// The last number on the disk when this reader was made. The highest of all if damage hides it.
     stored: Seq,
+    recovery: Arc<Mutex<Recovery>>,
+    is_recovering: bool,
+    /// The deadline that had passed when all stored entries were applied.
+    overdue: Option<SystemTime>,
+    /// The time of the last entry.
+    time: SystemTime,
     /// Whether a tick was requested since the last entry.
     awaits_tick: bool,
 }
 
+/// The outcome of a reader's recovery, and the tasks that wait for it.
+#[derive(Default)]
+struct Recovery {
+    outcome: Option<Result<Seq, HandledError>>,
+    waiters: Slab<Waker>,
+}
+
+/// The wait for that outcome.
+struct Recovered {
+    recovery: Arc<Mutex<Recovery>>,
+    /// Its key among the waiters, once it has waited.
+    key: Option<usize>,
+}
+
 impl<T: Send + 'static> Reader<T> {
-    /// Turns this into a reader for a task. A thread then reads and decodes up to 256 entries ahead of it.
-    /// If the process has no free descriptor for the next segment, that thread waits for one.
+    /// Turns this into a reader for a task. A thread then reads and decodes ahead of it: up to 256 entries, and
+    /// 8 MiB of stored bytes beside two messages. If the process has no free descriptor for the next segment, that
+    /// thread waits for one.
     ///
     /// # Blocking
     ///
@@ -69,7 +94,8 @@ impl<T: Send + 'static> Reader<T> {
         // The program has applied all up to there, by loading its snapshot.
         forwarder.advance(self.position()).ok();
         self.begin_call();
-        let reader = AsyncReader {
+        self.writer().inspect(|writer| entries.listen_to_losses(writer.loss_listener()));
+        let mut reader = AsyncReader {
             progress: entries.progress(),
             entries: Some(entries),
             end: Arc::new(Mutex::new(Ok(()))),
@@ -77,8 +103,16 @@ impl<T: Send + 'static> Reader<T> {
             backlog: self.backlog.take(),
             position: self.position(),
             stored,
+            recovery: Arc::default(),
+            is_recovering: true,
+            overdue: None,
+            time: SystemTime::UNIX_EPOCH,
             awaits_tick: false,
         };
+        // The state of a snapshot can have an overdue timer, too. Only the task knows that.
+        if stored == Seq::ZERO || !self.writer().is_some_and(|it| it.has_writer()) {
+            reader.check_recovery(None);
+        }
 
         let (progress, end) = (reader.progress(), reader.end.clone());
         self.writer().iter().flat_map(|it| it.lost()).for_each(|seqs| progress.add_lost(&seqs));
@@ -96,7 +130,13 @@ impl<T: Send + 'static> Reader<T> {
 
     /// Passes the entries on, until they end or their receiver is dropped.
     fn forward_all(&mut self, forwarder: &mut Forwarder<Entry<T>>, progress: &Progress) -> Result {
+        let (mut counted, mut portion_before) = (self.bytes, Seq::ZERO);
         while !forwarder.is_closed() {
+            if self.bytes - counted >= PORTION_BYTES {
+                // The drop of the receiver ends this wait.
+                block_on(progress.reached(portion_before)).ok();
+                (counted, portion_before) = (self.bytes, self.position());
+            }
             match self.recv_timeout(Duration::ZERO) {
                 Ok(Some(entry)) => {
                     let (seq, is_gap) = (entry.seq, matches!(entry.record, Record::Gap(_)));
@@ -145,15 +185,54 @@ impl<T: Send + 'static> AsyncReader<T> {
         if let Some(backlog) = &self.backlog {
             backlog.note_applied(self.position);
         }
+        if self.is_recovering {
+            self.check_recovery(tick_at);
+        }
         if let Some(entry) = self.next_entry(tick_at).await {
             if let Some(backlog) = &mut self.backlog {
                 backlog.note_next_time(entry.time);
+                backlog.note_returned(entry.seq);
             }
-            (self.position, self.awaits_tick) = (entry.seq, false);
+            (self.position, self.time, self.awaits_tick) = (entry.seq, entry.time, false);
             return Ok(Some(entry));
         }
-        (self.entries, self.backlog) = (None, None);
-        cooperative(async { self.end.lock().clone().map(|()| None) }).await
+
+        let end = self.end.lock().clone();
+        // A journal that has closed records no tick.
+        self.end_recovery(end.is_ok() && self.position >= self.stored);
+        self.entries = None;
+        self.backlog.take().filter(|_| end.is_ok()).into_iter().for_each(Backlog::retire);
+        cooperative(async { end.map(|()| None) }).await
+    }
+
+    /// Ends the reader on purpose, so that the statistics do not count it as
+    /// [dropped](crate::journal::Stats::dropped_readers).
+    pub fn retire(mut self) {
+        self.backlog.take().into_iter().for_each(Backlog::retire);
+    }
+
+    /// Ends the recovery if all stored entries are applied, and one with the time of a deadline that had passed.
+    fn check_recovery(&mut self, tick_at: Option<SystemTime>) {
+        if self.position < self.stored {
+            return;
+        }
+        let writer = self.writer.as_ref().filter(|it| it.has_writer());
+        let has_passed = |at: &SystemTime| writer.is_some_and(|it| it.time.lock().read().0 >= *at);
+        // Only the first deadline counts, unless the task has none any more.
+        self.overdue = tick_at.and_then(|at| self.overdue.or_else(|| Some(at).filter(has_passed)));
+        if self.overdue.is_none_or(|at| self.time >= at) {
+            self.end_recovery(true);
+        }
+    }
+
+    fn end_recovery(&mut self, has_recovered: bool) {
+        if std::mem::take(&mut self.is_recovering) {
+            let failed = || HandledError::Ended { handled: self.progress.now().min(self.position) };
+            let outcome = if has_recovered { Ok(self.position) } else { Err(failed()) };
+            let ended = Recovery { outcome: Some(outcome), waiters: Slab::new() };
+            let waiters = std::mem::replace(&mut *self.recovery.lock(), ended).waiters;
+            wake_all(waiters.into_iter().map(|(_, waker)| waker));
+        }
     }
 
     async fn next_entry(&mut self, tick_at: Option<SystemTime>) -> Option<Entry<T>> {
@@ -195,6 +274,10 @@ impl<T: Send + 'static> AsyncReader<T> {
     ///
     /// Returns how far the task has come. Before that, its state is older than what clients were told.
     ///
+    /// For a reader from [`Journal::read_after`](crate::journal::Journal::read_after), the deadline that the task gives
+    /// to [`recv_by`](Self::recv_by) may have passed by then. The call then also waits for the tick, so that no query
+    /// sees a timer that has expired while the service was down.
+    ///
     /// # Cancel safety
     ///
     /// Dropping the future only ends the wait.
@@ -207,8 +290,36 @@ impl<T: Send + 'static> AsyncReader<T> {
     ///
     /// The task that reads has to go on meanwhile.
     pub fn recovered(&self) -> impl Future<Output = Result<Seq, HandledError>> + Send + use<T> {
-        let (progress, stored) = (self.progress(), self.stored);
-        async move { progress.wait_handled_async(stored).await }
+        cooperative(Recovered { recovery: self.recovery.clone(), key: None })
+    }
+}
+
+impl<T: Send + 'static> Drop for AsyncReader<T> {
+    fn drop(&mut self) {
+        self.end_recovery(false);
+    }
+}
+
+impl Future for Recovered {
+    type Output = Result<Seq, HandledError>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        // Wakers are cloned and dropped outside of the lock, since that runs the executor's code.
+        let (Self { recovery, key }, mut waker) = (self.get_mut(), cx.waker().clone());
+        let mut recovery = recovery.lock();
+        match (recovery.outcome, *key) {
+            (Some(outcome), _) => return Poll::Ready(outcome),
+            (None, Some(key)) => std::mem::swap(&mut recovery.waiters[key], &mut waker),
+            (None, None) => *key = Some(recovery.waiters.insert(waker)),
+        }
+        Poll::Pending
+    }
+}
+
+impl Drop for Recovered {
+    fn drop(&mut self) {
+        let waker = self.key.and_then(|key| self.recovery.lock().waiters.try_remove(key));
+        drop(waker);
     }
 }
 

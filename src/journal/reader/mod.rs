@@ -15,7 +15,7 @@ use std::time::{Duration, Instant, SystemTime};
 use super::backlogs::Backlog;
 use super::entry::{Entry, Record, Schema};
 use super::error::{Error, Result};
-use super::files::{Cursor, Folder, Head, MessageType, POLL, ShapeInUse, Watch};
+use super::files::{Cursor, Folder, Found, Head, MessageType, POLL, ShapeInUse, Watch};
 use super::raw::Raw;
 use super::shared::Shared;
 use crate::Seq;
@@ -49,6 +49,8 @@ pub struct Reader<T> {
     /// None without a writer or a mirror in this process, and after the end.
     backlog: Option<Backlog>,
     shape: ShapeInUse,
+    /// The stored bytes of the messages that were returned.
+    bytes: u64,
 }
 
 /// Where a reader learns of new records.
@@ -136,18 +138,24 @@ impl<T: 'static> Reader<T> {
             None
         };
         let shape = ShapeInUse::default();
-        Ok(Self { cursor, codec, head, source, idle_since: None, backlog, shape })
+        Ok(Self { cursor, codec, head, source, idle_since: None, backlog, shape, bytes: 0 })
     }
 
     /// Names the reader in the [statistics](super::ReaderStats) of its journal or mirror.
     ///
-    /// A reader from [`open`](Self::open) is in no statistics.
+    /// If a named reader is dropped before the end, as by a panic, the statistics [count](super::Stats::dropped_readers)
+    /// that. A reader from [`open`](Self::open) is in no statistics.
     #[must_use]
     pub fn name(self, name: impl Into<Box<str>>) -> Self {
         if let Some(backlog) = &self.backlog {
             backlog.set_name(name.into());
         }
         self
+    }
+
+    /// Ends the reader on purpose, so that the statistics do not count it as [dropped](super::Stats::dropped_readers).
+    pub fn retire(self) {
+        self.backlog.into_iter().for_each(Backlog::retire);
     }
 
     /// Has the journal take no further input while this reader is more than `records` behind.
@@ -224,7 +232,8 @@ impl<T: 'static> Reader<T> {
     /// # Errors
     ///
     /// The error that has ended the writer, after all that was synced. Damage, an error of the disk or of the codec,
-    /// [`OtherSchema`](Error::OtherSchema), and [`Pruned`](Error::Pruned) if the reader has fallen that far behind.
+    /// [`OtherSchema`](Error::OtherSchema) or [`OtherType`](Error::OtherType), and [`Pruned`](Error::Pruned) if the
+    /// reader has fallen that far behind.
     /// [`Diverged`](Error::Diverged) or [`Ahead`](Error::Ahead) if a restore or a cut has taken away what it has read,
     /// and [`NoJournal`](Error::NoJournal) if the folder is gone.
     #[inline]
@@ -305,20 +314,29 @@ impl<T: 'static> Reader<T> {
         let found = self.cursor.find()?;
         let Entry { seq, time, .. } = found.entry;
         let record = match found.entry.record {
-            // The entry is built in place, since each move of a large message costs as much as reading it.
-            Record::Message(ref bytes) => match self.codec.decode(self.cursor.bytes(bytes.clone()))
-            {
-                Ok(message) => {
-                    self.cursor.pass(&found);
+            Record::Message(ref bytes) => {
+                // The entry is built in place, since each move of a large message costs as much as reading it.
+                if self.cursor.is_type_settled()
+                    && let Ok(message) = self.codec.decode(self.cursor.bytes(bytes.clone()))
+                {
+                    self.pass(&found);
                     return Ok(Some(Entry { seq, time, record: Record::Message(message) }));
                 }
-                Err(source) => return Err(Error::Codec { seq, source: source.into() }),
-            },
+                Record::Message(self.cursor.decode_checked(&*self.codec, seq, bytes.clone())?)
+            }
             Record::Tick => Record::Tick,
             Record::Gap(missed) => Record::Gap(missed),
         };
-        self.cursor.pass(&found);
+        self.pass(&found);
         Ok(Some(Entry { seq, time, record }))
+    }
+
+    #[inline]
+    fn pass(&mut self, found: &Found) {
+        self.bytes += self.cursor.pass(found) as u64;
+        if let Some(backlog) = &self.backlog {
+            backlog.note_returned(found.entry.seq);
+        }
     }
 
     /// Reads the head again. Returns how the reading ends there, if it does.
@@ -358,7 +376,7 @@ impl<T: 'static> Reader<T> {
             // The journal was cut.
             _ if self.position() > self.head.last => Err(Error::Ahead { last: self.head.last }),
             Some(end) => {
-                self.backlog = None;
+                self.backlog.take().into_iter().for_each(Backlog::retire);
                 end.map(|()| News::Closed)
             }
             None => Ok(News::Nothing),
@@ -466,8 +484,13 @@ impl Folder {
         after: Seq,
     ) -> Result<Reader<T>> {
         let expected = MessageType::of(schema, &codec);
-        Reader::new(Cursor::open(self.clone(), Some(expected), after)?, Arc::new(codec), None)
+        Reader::new(Cursor::open(self.clone(), Some(expected), after)?, for_replay(codec), None)
     }
+}
+
+/// Returns the codec with which a reader decodes.
+pub(super) fn for_replay<T: 'static>(codec: impl Codec<T>) -> Arc<dyn Codec<T>> {
+    codec.for_replay().map_or_else(|| Arc::new(codec) as _, Arc::from)
 }
 
 impl<T> fmt::Debug for Reader<T> {

@@ -3,7 +3,9 @@
 use std::fmt;
 
 use super::{ReaderStats, Stats};
-use crate::engine::open_metrics::{END, Family, Labels, Value, counter, gauge, histogram, seconds};
+use crate::engine::open_metrics::{
+    END, Escaped, Family, Labels, Value, counter, gauge, histogram, seconds,
+};
 
 type ReaderMetric = (Family, fn(&ReaderStats) -> Option<Value>);
 
@@ -30,12 +32,16 @@ impl Stats {
     /// |---|---|
     /// | `last` | the last number on the disk |
     /// | `records_total`, `gaps_total`, `bytes_total` | what was synced since the start |
+    /// | `refused_total` | the messages that were too large, or that the codec has refused |
+    /// | `snapshot`, `snapshot_age_seconds` | the number of the newest snapshot, or 0; its age, if there is one |
+    /// | `folder_bytes` | the size of the files |
     /// | `syncs_total` | the syncs of blocks |
     /// | `sync_seconds_total`, `sync_max_seconds` | the time to write and sync all blocks, and the slowest |
     /// | `sync_duration_seconds` | a histogram of that time, for each block |
     /// | `reader_records_behind`, `reader_behind_seconds` | the backlog of each [reader](ReaderStats), and its age |
     /// | `reader_applied` | the number up to which each reader has applied all entries |
     /// | `reader_backlog_limit` | the limit of a reader that can hold the writer back |
+    /// | `readers_dropped_total` | by `name`: the readers that were dropped before the end, as by a panic |
     /// | `failed` | 1 after an error |
     /// | `clock_lead_seconds` | how far the journal's time is ahead of the system's clock |
     /// | `role` | 0 for a writer, 1 for a [standby](crate::manual::standby), 2 for a mirror |
@@ -68,6 +74,12 @@ impl Stats {
             (gauge("journal_last", "The last number on the disk."), self.last.get().into()),
             (counter("journal_records", "Records that were synced."), self.records.into()),
             (counter("journal_gaps", "Records that stand for lost messages."), self.gaps.into()),
+            (counter("journal_refused", "Messages that were refused."), self.refused.into()),
+            (
+                gauge("journal_snapshot", "The newest snapshot."),
+                self.snapshot.unwrap_or_default().get().into(),
+            ),
+            (gauge("journal_folder_bytes", "The size of the files."), self.folder_bytes.into()),
             (counter("journal_bytes", "Bytes that were synced."), self.bytes.into()),
             (counter("journal_syncs", "Blocks that were synced."), self.syncs.into()),
             (counter("journal_sync_seconds", "Time for all blocks."), self.sync_time.into()),
@@ -82,6 +94,14 @@ impl Stats {
         for (family, value) in samples {
             family.write(text, [("", value)])?;
         }
+        seconds("journal_snapshot_age_seconds", "Since the newest snapshot.")
+            .write(text, self.snapshot_age.map(|age| ("", age.into())))?;
+        let dropped = self.dropped_readers.iter();
+        counter("journal_readers_dropped", "Readers that were dropped before the end.").write(
+            text,
+            dropped
+                .map(|(name, count)| (format!("{{name=\"{}\"}}", Escaped(name)), (*count).into())),
+        )?;
 
         // Each sample of a histogram has its own suffix, which stands where the labels begin.
         let bucket = |bound: &dyn fmt::Display| format!("_bucket{{le=\"{bound}\"}}");

@@ -22,7 +22,7 @@ use super::link::Link;
 use super::message::{Kind, Piece, StreamMessage};
 use super::server_calls::{Attempt, Failure, Label, Lookup};
 use crate::engine::now;
-use crate::journal::error::{Error, Result};
+use crate::journal::error::{Error, Result, StreamRefusal};
 use crate::journal::files::mirrored::Tip;
 use crate::journal::files::{Change, Folder};
 
@@ -44,7 +44,30 @@ impl Chain {
         self.append(Piece::whole(Kind::Mark, 0, name.as_bytes()))
     }
 
+    /// Appends a piece. It becomes several if a limit of the servers has fallen since it was cut.
     pub(super) fn append(&mut self, piece: Piece<'_>) -> Result {
+        let is_too_large = |chain: &Self| {
+            matches!(piece.kind, Kind::Blocks | Kind::Snapshot)
+                && piece.bytes.len() > chain.piece_bytes()
+        };
+        if !is_too_large(self) {
+            match self.append_whole(piece) {
+                // If a server stores this piece after all, the next message meets it as a rival's.
+                Err(Error::Stream { reason: StreamRefusal::Setting(_), .. })
+                    if is_too_large(self) => {}
+                result => return result,
+            }
+        }
+        let len = self.piece_bytes();
+        let mut parts = (piece.offset..).step_by(len).zip(piece.bytes.chunks(len));
+        parts.try_for_each(|(offset, bytes)| self.append(Piece { offset, bytes, ..piece }))
+    }
+
+    pub(super) fn piece_bytes(&self) -> usize {
+        self.link.stream.servers().piece_bytes()
+    }
+
+    fn append_whole(&mut self, piece: Piece<'_>) -> Result {
         let Self { token, run, lease_ms, tip, .. } = *self;
         let index = tip.index + 1;
         let (bytes, sum) =

@@ -3,8 +3,8 @@
 //! One fair lock orders the messages. A block holds it until its local sync. The marks need it, too, so a writer whose
 //! disk hangs loses its lease. A snapshot passes the lock on after each piece.
 //!
-//! A purge ends at the header of a segment, since a new mirror begins there. So old snapshots leave the stream only
-//! with their segment, and the writer begins a segment early when they have become large.
+//! A purge ends at the header of a segment, since a new mirror begins there. So old snapshots and marks leave the
+//! stream only with their segment, and the writer begins a segment early when that *overhead* has become large.
 
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -27,8 +27,12 @@ use crate::journal::threads::spawn;
 
 /// The servers store no block during a purge, and need seconds for millions of messages.
 const PURGED_AT_ONCE: u64 = 10_000;
-/// A segment ends early when its snapshots have more bytes. Readers that lag need small ones to end no segment.
-const SNAPSHOT_BYTES_PER_SEGMENT: u64 = 1 << 20;
+/// A segment ends early when its overhead has more bytes. Readers that lag need small snapshots to end no segment.
+const OVERHEAD_BYTES_MAX: u64 = 1 << 20;
+/// In a stream with a limit, the overhead of a segment may also have only one of so many parts.
+const OVERHEADS_PER_STREAM: u64 = 8;
+/// About so many bytes does a server store for a mark, beside the writer's name.
+const MARK_BYTES: u64 = 200;
 const MARKS_PER_LEASE: u32 = 5;
 /// How often the file `stream` is replaced. A restart compares what has come since.
 pub(super) const BOOKMARK_EVERY: Duration = Duration::from_secs(3);
@@ -53,8 +57,10 @@ struct State {
     /// Where the folder ends.
     place: Place,
     is_saving: bool,
-    /// The size of the snapshots behind the last segment's header. None until those of earlier writers are counted.
-    snapshot_bytes: Option<u64>,
+    /// The size of the snapshots and marks behind the last segment's header.
+    overhead: u64,
+    /// None until the stream's limit is known, and the overhead of earlier writers.
+    overhead_max: Option<u64>,
     /// The number of a snapshot that the stream is known to have.
     saved: Option<Seq>,
     /// The number of the last change, if that was a prune.
@@ -77,7 +83,25 @@ impl State {
 
     fn mark(&mut self, name: &str) -> Result {
         self.check()?;
+        self.overhead += MARK_BYTES + name.len() as u64;
         self.chain.mark(name).map_err(|error| self.fail(error))
+    }
+
+    /// Estimates the overhead of the last segment. Each of its messages counts as a mark, as most do in an idle service.
+    fn count_overhead(&mut self, name: &str) -> Result {
+        let Some(of_snapshots) = self.count_snapshot_bytes()? else { return Ok(()) };
+        let Chain { link, token, tip, .. } = &mut self.chain;
+        let header = Lookup::Last(*token, Label::Segment(self.place.segment.get()));
+        let (info, header) = link.retry(|link| {
+            Ok((link.info(*token)?, link.transfer(|it, timeout| it.get(header, timeout))?))
+        })?;
+
+        let limit = info.bytes_max.map_or(u64::MAX, |bytes| bytes / OVERHEADS_PER_STREAM);
+        self.overhead_max = Some(OVERHEAD_BYTES_MAX.min(limit));
+        let first = header.and_then(|it| Some(StreamMessage::decode(&it).ok()?.0.index));
+        let messages = tip.index.saturating_sub(first.unwrap_or(info.first));
+        self.overhead = of_snapshots + messages * (MARK_BYTES + name.len() as u64);
+        Ok(())
     }
 
     fn labels(&mut self) -> Result<Vec<Label>> {
@@ -105,13 +129,16 @@ impl State {
     fn note(&mut self, change: Change<'_>, bytes: u64) {
         self.pruned_up_to = None;
         match change {
-            Change::Segment(head, _) => (self.place, self.snapshot_bytes) = (head.into(), Some(0)),
+            Change::Segment(head, _) => (self.place, self.overhead) = (head.into(), 0),
             Change::Blocks(head, _) => self.place = head.into(),
             Change::Snapshot(seq, _) => {
                 self.saved = Some(seq);
-                self.snapshot_bytes = self.snapshot_bytes.map(|it| it + bytes);
+                self.overhead += bytes;
             }
-            Change::Prune(up_to) => self.pruned_up_to = Some(up_to),
+            Change::Prune(up_to) => {
+                self.pruned_up_to = Some(up_to);
+                self.overhead += MARK_BYTES + bytes;
+            }
         }
     }
 }
@@ -126,7 +153,8 @@ impl Claim {
             chain,
             place,
             is_saving: false,
-            snapshot_bytes: None,
+            overhead: 0,
+            overhead_max: None,
             saved: None,
             pruned_up_to: None,
             failure: None,
@@ -193,7 +221,7 @@ impl Upstream for Claim {
         }
 
         let mut bytes = 0;
-        let piece_bytes = state.chain.link.stream.servers().piece_bytes();
+        let piece_bytes = state.chain.piece_bytes();
         let stored = split(change, &self.tenure.name, piece_bytes, |piece| {
             state.check()?;
             state.chain.append(piece)?;
@@ -224,11 +252,10 @@ impl Upstream for Claim {
     fn wants_segment(&self) -> Result<bool> {
         let mut state = self.tenure.state.lock();
         state.check()?;
-        if state.snapshot_bytes.is_none() {
-            state.snapshot_bytes =
-                state.count_snapshot_bytes().map_err(|error| state.fail(error))?;
+        if state.overhead_max.is_none() {
+            state.count_overhead(&self.tenure.name).map_err(|error| state.fail(error))?;
         }
-        Ok(state.snapshot_bytes > Some(SNAPSHOT_BYTES_PER_SEGMENT))
+        Ok(state.overhead_max.is_some_and(|max| state.overhead > max))
     }
 
     fn purge(&self, up_to: Seq) -> Result {

@@ -9,7 +9,8 @@ use std::path::Path;
 use super::chain::{Chain, split};
 use super::link::Link;
 use super::message::{ENDLESS, StreamMessage};
-use super::server_calls::{Attempt, Lookup};
+use super::monitor::ServerSettings;
+use super::server_calls::{Attempt, Failure, Lookup};
 use super::settings::Stream;
 use crate::Seq;
 use crate::journal::error::{Error, Result, StreamRefusal};
@@ -23,13 +24,17 @@ impl Stream {
     /// Three replicas survive the loss of one server. Call it once, and not at each start of a service: a stream that
     /// was lost would return with an old or empty journal.
     ///
+    /// By its own default, a server acknowledges a message before it syncs that. So the call needs
+    /// [`monitors`](Self::monitors), by which it checks the servers, or [`trust_sync`](Self::trust_sync).
+    ///
     /// # Blocking
     ///
     /// Checks the whole journal, and blocks the thread until the stream has it.
     ///
     /// # Errors
     ///
-    /// - [`Stream`](Error::Stream), with [`StreamRefusal::Exists`] if the name is taken.
+    /// - [`Stream`](Error::Stream), with [`StreamRefusal::Exists`] if the name is taken, and
+    ///   [`StreamRefusal::Unsynced`] unless the servers are known to sync.
     /// - [`InUse`](Error::InUse) while a writer or a mirror has the folder; any damage in it; an error of the disk.
     /// - [`Unreachable`](Error::Unreachable). After that, or after a crash, a second call finishes the upload.
     pub fn create(&self, folder: impl AsRef<Path>, replicas: u8) -> Result<Seq> {
@@ -71,11 +76,31 @@ impl Folder {
 
         let mut link = Link::new(stream.clone());
         let (new_token, has_journal) = (random(), replica.head().is_some());
+        let syncing = find_syncing_servers(stream);
         let token = link.retry(|link| {
-            link.transfer(|it, timeout| it.create(new_token, replicas, timeout))?;
-            token_for_upload(link, has_journal)
+            if syncing.is_ok() {
+                link.transfer(|it, timeout| it.create(new_token, replicas, timeout))?;
+            }
+            match token_for_upload(link, has_journal) {
+                Err(Failure::Refused(StreamRefusal::Missing)) if syncing.is_err() => {
+                    Ok(Some(new_token))
+                }
+                token => token,
+            }
         })?;
+        // A stream that exists is the first thing to know.
         let token = token.ok_or_else(|| stream.refused(StreamRefusal::Exists))?;
+
+        let unsynced = |cause| stream.refused(StreamRefusal::Unsynced(cause));
+        if let Some(names) = syncing.map_err(unsynced)? {
+            let servers = link.retry(|link| link.info(token))?.servers;
+            if let Some(server) = servers.iter().find(|it| !names.contains(&it.name)) {
+                return Err(unsynced(format!(
+                    "no monitoring address is that of the server {:?}",
+                    server.name
+                )));
+            }
+        }
 
         let chain = Chain {
             link,
@@ -89,6 +114,25 @@ impl Folder {
             Err(Error::Fenced) => Err(stream.refused(StreamRefusal::Exists)),
             result => result,
         }
+    }
+}
+
+/// Returns the names of the servers that are checked, or none if the user vouches for all. The error is a cause.
+fn find_syncing_servers(stream: &Stream) -> Result<Option<Vec<String>>, String> {
+    let check = |address: &String| match ServerSettings::at(address) {
+        Ok(ServerSettings { name, syncs_always: true, .. }) => Ok(name),
+        Ok(ServerSettings { name, bytes_max: None, .. }) => {
+            Err(format!("JetStream is off on the server {name:?}"))
+        }
+        Ok(ServerSettings { name, .. }) => {
+            Err(format!("the server {name:?} acknowledges before it syncs"))
+        }
+        Err(error) => Err(format!("cannot check {address}: {error}")),
+    };
+    match &stream.monitors[..] {
+        [] if stream.trusts_sync => Ok(None),
+        [] => Err("it is not known whether its servers sync".into()),
+        addresses => addresses.iter().map(check).collect::<Result<_, _>>().map(Some),
     }
 }
 
@@ -106,7 +150,7 @@ fn token_for_upload(link: &mut Link, has_journal: bool) -> Attempt<Option<u64>> 
 }
 
 fn upload(replica: &Replica, mut chain: Chain, mut progress: impl FnMut(u64)) -> Result<Seq> {
-    let piece_bytes = chain.link.stream.servers().piece_bytes();
+    let piece_bytes = chain.piece_bytes();
     let mut done = 0;
     let head = replica.upload(|change| {
         split(change, "", piece_bytes, |piece| {

@@ -70,6 +70,8 @@ pub(super) struct Following {
     is_target_confirmed: bool,
     has_caught_up: bool,
     has_consumer: bool,
+    /// Whether the statistics have the files as they are, but for new blocks.
+    has_inventory: bool,
     vain_pulls: u32,
     /// While the servers answer, and yet the mirror gets no closer to their end: the last check, and the time so far.
     stuck: Option<(Duration, Duration)>,
@@ -100,6 +102,7 @@ impl Following {
             is_target_confirmed: false,
             has_caught_up: false,
             has_consumer: false,
+            has_inventory: false,
             vain_pulls: 0,
             stuck: None,
         })
@@ -250,6 +253,8 @@ impl Following {
 
     fn apply(&mut self, message: &StreamMessage<'_>) -> Result {
         let Some(piece) = self.assembly.add(message) else { return Ok(()) };
+        self.has_inventory &=
+            !(matches!(piece.kind, Kind::Snapshot | Kind::Prune) && piece.is_last());
         while let Err(error) = apply_piece(&mut self.replica, piece) {
             let refused =
                 |reason: fn(_) -> _| Err(self.stream.refused(reason(self.folder.path().into())));
@@ -285,6 +290,9 @@ impl Following {
         if self.is_usable() {
             self.has_caught_up = true;
             let (records, since) = std::mem::take(&mut self.replica.added);
+            if !std::mem::replace(&mut self.has_inventory, true) {
+                self.shared.take_inventory(&self.folder, Some(stats.bytes));
+            }
             self.shared.publish(head, &stats, Added { records, since });
         }
     }

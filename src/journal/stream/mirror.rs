@@ -19,7 +19,7 @@ use crate::codec::named::Codec;
 use crate::journal::builder::Builder;
 use crate::journal::error::{Error, Result};
 use crate::journal::files::{Cursor, Folder, MessageType};
-use crate::journal::reader::Reader;
+use crate::journal::reader::{Reader, for_replay};
 use crate::journal::shared::Shared;
 use crate::journal::stats::{Role, Stats};
 use crate::journal::threads::spawn;
@@ -90,14 +90,31 @@ impl Mirror {
 
     /// Returns the mirror's role, how far it and its readers are behind, and what it has written.
     pub fn stats(&self) -> Stats {
-        let Stats { has_failed, readers, .. } = self.shared.stats();
+        let Stats {
+            has_failed,
+            readers,
+            dropped_readers,
+            snapshot,
+            snapshot_age,
+            folder_bytes,
+            ..
+        } = self.shared.stats();
         let control = self.control.lock();
         let role = match *control {
             Control { handover: Some(_), .. } => Role::Writer,
             Control { name: Some(_), is_closed: false, .. } => Role::Standby,
             _ => Role::Mirror,
         };
-        let mut stats = Stats { role, has_failed, readers, ..control.stats };
+        let mut stats = Stats {
+            role,
+            has_failed,
+            readers,
+            dropped_readers,
+            snapshot,
+            snapshot_age,
+            folder_bytes,
+            ..control.stats
+        };
         self.health.lock().add_to(&mut stats);
         stats
     }
@@ -129,7 +146,7 @@ impl Mirror {
         let expected = MessageType::of(schema, &codec);
         let cursor =
             Cursor::open_mirrored(self.folder.clone(), expected, seq, &self.shared.head())?;
-        Reader::new(cursor, Arc::new(codec), Some(self.shared.clone()))
+        Reader::new(cursor, for_replay(codec), Some(self.shared.clone()))
     }
 
     /// Makes this mirror a standby: it claims the stream when the writer has closed, or was silent for its lease.
@@ -184,11 +201,11 @@ impl Mirror {
         schema: &str,
         codec: impl Codec<T>,
     ) -> Result<Builder<T>> {
-        self.folder.clone().open_by(schema, codec, |folder, messages| {
+        self.folder.clone().open_by(schema, codec, |folder, schema| {
             self.control.lock().name.get_or_insert_with(Self::default_name);
             block_on(self.claimed())?;
             let handover = self.control.lock().handover.take();
-            handover.ok_or(Error::Closed)?.recover(folder, messages)
+            handover.ok_or(Error::Closed)?.recover(folder, schema)
         })
     }
 

@@ -22,6 +22,7 @@
 //! | `chain` | the conditional append |
 //! | `claim` | the writer's side: marks, the order of changes, purging |
 //! | `following`, `mirror` | the thread of a mirror, and its handle |
+//! | `monitor` | what a server's monitoring address tells |
 //! | `create`, `status` | what an operator does |
 
 mod chain;
@@ -32,12 +33,14 @@ mod lease;
 mod link;
 mod message;
 mod mirror;
+mod monitor;
 mod nats;
 pub mod server_calls;
 mod settings;
 mod status;
 
 pub use mirror::Mirror;
+pub use monitor::ServerSettings;
 pub use server_calls::ServerStatus;
 pub use settings::Stream;
 pub use status::StreamStatus;

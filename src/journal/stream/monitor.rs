@@ -1,67 +1,48 @@
-//! Reads a server's settings and its room from its monitoring address. A client's connection does not show them.
+//! Reads a server's settings and its room from its monitoring address.
 
-use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-use indicatif::HumanBytes;
 use serde_json::Value;
-
-use crate::command::values;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// The largest message of a journal, with what a server stores beside it.
-const MESSAGE_BYTES_MAX: u64 = 513 << 10;
 
-pub(super) struct Settings {
-    pub(super) name: String,
-    pub(super) syncs_always: bool,
-    /// None if JetStream is off.
-    pub(super) storage: Option<Storage>,
+/// What the monitoring address of a server tells. A client's connection does not show that.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ServerSettings {
+    /// Its `server_name`.
+    pub name: String,
+    /// Whether it has `sync_interval: always`, and so syncs each message before it acknowledges that.
+    pub syncs_always: bool,
+    /// The bytes of all its streams.
+    pub bytes: u64,
+    /// Its `max_file_store`. None if JetStream is off.
+    pub bytes_max: Option<u64>,
 }
 
-/// The bytes of a server or of a stream, and their limit.
-#[derive(Clone, Copy)]
-pub(super) struct Storage {
-    pub(super) used: u64,
-    pub(super) max: u64,
-}
-
-impl Storage {
-    pub(super) fn room(self) -> u64 {
-        self.max.saturating_sub(self.used)
+impl ServerSettings {
+    /// Asks the server whose setting `http` has this address, `HOST:PORT`.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread for two requests. Each gives up after some seconds.
+    ///
+    /// # Errors
+    ///
+    /// If the address cannot be reached, or is not that of a server's monitoring.
+    pub fn at(address: &str) -> io::Result<Self> {
+        let foreign = || io::Error::other("it is no monitoring address of nats-server");
+        let page = |path| body_of(&get(address, path)?).ok_or_else(foreign);
+        let mut settings = settings_in(&page("/varz")?).ok_or_else(foreign)?;
+        // After a server has turned JetStream off, its first page still has the old figures.
+        if page("/jsz")?["disabled"] == true {
+            settings.bytes_max = None;
+        }
+        Ok(settings)
     }
-
-    /// Whether a large message would find no room. Under a small limit, a quarter of it counts as enough.
-    pub(super) fn is_full(self) -> bool {
-        self.room() <= MESSAGE_BYTES_MAX.min(self.max / 4)
-    }
-}
-
-impl fmt::Display for Storage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {}", HumanBytes(self.room()), HumanBytes(self.max))
-    }
-}
-
-/// Parses `HOST:PORT` or `http://HOST:PORT`.
-pub(super) fn address(text: &str) -> Result<String, &'static str> {
-    let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
-    let address = values::address(address).ok().filter(|it| !it.contains('/'));
-    address.ok_or("give the host and the port of a server's setting `http`, such as one:8222")
-}
-
-pub(super) fn settings_at(address: &str) -> io::Result<Settings> {
-    let foreign = || io::Error::other("it is no monitoring address of nats-server");
-    let page = |path| body_of(&get(address, path)?).ok_or_else(foreign);
-    let mut settings = settings_in(&page("/varz")?).ok_or_else(foreign)?;
-    // After a server has turned JetStream off, its first page still has the old figures.
-    if page("/jsz")?["disabled"] == true {
-        settings.storage = None;
-    }
-    Ok(settings)
 }
 
 fn get(address: &str, path: &str) -> io::Result<Vec<u8>> {
@@ -94,12 +75,12 @@ fn body_of(answer: &[u8]) -> Option<Value> {
     serde_json::from_slice(&answer[head_len..]).ok()
 }
 
-fn settings_in(page: &Value) -> Option<Settings> {
+fn settings_in(page: &Value) -> Option<ServerSettings> {
     let (config, stats) = (&page["jetstream"]["config"], &page["jetstream"]["stats"]);
-    let storage = stats["storage"].as_u64().zip(config["max_storage"].as_u64());
-    Some(Settings {
+    Some(ServerSettings {
         name: page["server_name"].as_str()?.into(),
         syncs_always: config["sync_always"] == true,
-        storage: storage.map(|(used, max)| Storage { used, max }),
+        bytes: stats["storage"].as_u64().unwrap_or_default(),
+        bytes_max: config["max_storage"].as_u64(),
     })
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::nats::{Cluster, KeyFile};
+use super::nats::{Cluster, KeyFile, Secret};
 use super::server_calls::Servers;
 use crate::journal::error::{Error, Result, StreamRefusal};
 use crate::journal::files::ThreadStart;
@@ -35,6 +35,8 @@ pub struct Stream {
     simulated: Option<Arc<dyn Servers>>,
     pub(super) lease: Duration,
     pub(super) patience: Duration,
+    pub(super) monitors: Vec<String>,
+    pub(super) trusts_sync: bool,
     pub(super) thread_start: Option<ThreadStart>,
 }
 
@@ -55,6 +57,8 @@ impl Stream {
             simulated: None,
             lease: Duration::from_secs(5),
             patience: Duration::from_secs(60),
+            monitors: Vec::new(),
+            trusts_sync: false,
             thread_start: None,
         })
     }
@@ -62,7 +66,7 @@ impl Stream {
     /// Puts a simulation in the place of the servers.
     #[doc(hidden)] // for tests
     pub fn simulated(self, servers: impl Servers + 'static) -> Self {
-        Self { simulated: Some(Arc::new(servers)), ..self }
+        Self { simulated: Some(Arc::new(servers)), trusts_sync: true, ..self }
     }
 
     /// Sets for how long this process may be silent as the writer before a standby takes over: 5 s by default.
@@ -76,7 +80,8 @@ impl Stream {
 
     /// Sets for how long a failed request is tried again before [`Unreachable`](Error::Unreachable): 60 s by default.
     ///
-    /// An election among the servers takes up to 10 s. A mirror that has caught up once tries for ever.
+    /// An election among the servers takes up to 10 s. A login or a certificate that has worked is tried for so long,
+    /// too, before its refusal counts. A mirror that has caught up once tries for ever.
     #[must_use]
     pub fn patience(self, patience: Duration) -> Self {
         Self { patience, ..self }
@@ -92,14 +97,28 @@ impl Stream {
     /// Sets the password for the user in the URL.
     #[must_use]
     pub fn password(mut self, password: impl Into<String>) -> Self {
-        self.cluster.login.password = password.into();
+        self.cluster.login.password = Secret::Text(password.into());
+        self
+    }
+
+    /// Takes the password for the user in the URL from the first line of a file.
+    #[must_use]
+    pub fn password_file(mut self, file: impl AsRef<Path>) -> Self {
+        self.cluster.login.password = Secret::File(absolute(file));
         self
     }
 
     /// Logs in with a token.
     #[must_use]
     pub fn token(mut self, token: impl Into<String>) -> Self {
-        self.cluster.login.token = Some(token.into());
+        self.cluster.login.token = Some(Secret::Text(token.into()));
+        self
+    }
+
+    /// Logs in with the token in the first line of a file.
+    #[must_use]
+    pub fn token_file(mut self, file: impl AsRef<Path>) -> Self {
+        self.cluster.login.token = Some(Secret::File(absolute(file)));
         self
     }
 
@@ -118,6 +137,9 @@ impl Stream {
     }
 
     /// Requires TLS, and trusts the certificates of this PEM file in place of the system's.
+    ///
+    /// If a file in the system's store is unusable, the connection takes the process's default provider of rustls, and
+    /// installs one if there is none. The file must then have the authority, and not the server's own certificate.
     #[must_use]
     pub fn root_certificate(mut self, file: impl AsRef<Path>) -> Self {
         self.cluster.tls.roots = Some(absolute(file));
@@ -154,6 +176,20 @@ impl Stream {
     pub fn max_bytes(mut self, bytes: u64) -> Self {
         self.cluster.target.bytes_max = Some(bytes);
         self
+    }
+
+    /// Has [`create`](Self::create) check that the servers sync each message. Give the address of each server's setting
+    /// `http`, as `HOST:PORT`.
+    #[must_use]
+    pub fn monitors<S: Into<String>>(self, addresses: impl IntoIterator<Item = S>) -> Self {
+        Self { monitors: addresses.into_iter().map(Into::into).collect(), ..self }
+    }
+
+    /// Tells [`create`](Self::create) that each server has `sync_interval: always`, so that it needs no
+    /// [monitoring addresses](Self::monitors). If that is wrong, a loss of power can take confirmed records.
+    #[must_use]
+    pub fn trust_sync(self) -> Self {
+        Self { trusts_sync: true, ..self }
     }
 
     /// Runs a closure at the start of each thread of a mirror, of its readers, and of the journal that it becomes.

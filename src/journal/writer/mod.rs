@@ -4,9 +4,9 @@
 //!   wait for a message ─▶ take what is there ─▶ write ─▶ sync ─▶ write the head ─▶ wake the waiters ─▶ declare
 //! ```
 //!
-//! The lanes of the inputs are the only buffer. While the disk syncs, they gather the next block. Any error ends the
-//! thread for good. The records in front of a message that it refuses are still written. Only a topic's message is
-//! refused alone, since another program has sent it. The inputs count a message as handled when it is declared.
+//! The lanes of the inputs are the only buffer. While the disk syncs, they gather the next block. A message that
+//! cannot be stored is refused alone, and becomes a gap. Any other error ends the thread for good. The inputs count a
+//! message as handled when it is declared.
 //!
 //! A reader with a limit on its backlog can hold the thread back. It then takes nothing, and the lanes fill.
 //!
@@ -25,7 +25,7 @@ use std::time::Duration;
 use super::backlogs::Added;
 use super::entry::{RECORD_BYTES_MAX, Record};
 use super::error::{Error, Result};
-use super::files::{Appender, BlockBuffer};
+use super::files::{Appender, BlockBuffer, MessageType};
 use super::shared::{Request, Shared};
 use super::stats::{SlowSyncs, Stats, Synced};
 use crate::base::log;
@@ -41,11 +41,19 @@ const BATCH_MAX: usize = 1024;
 
 /// What the merge of the inputs yields.
 pub(super) enum Input<T> {
-    /// For a message of a topic, also the id of its input.
-    Message(T, Option<u64>),
+    /// With the index of its origin.
+    Message(T, usize),
     /// One of the program's inputs has closed, and all its messages have come.
     Ended,
     Request(Request),
+}
+
+/// One of the program's inputs.
+#[derive(Clone, Copy)]
+pub(super) struct Origin {
+    pub(super) id: u64,
+    /// Its publishers learn of a refusal without a wait.
+    pub(super) is_topic: bool,
 }
 
 /// The settings of the thread.
@@ -58,11 +66,15 @@ pub(super) struct Settings {
 
 pub(super) struct Writer<T> {
     codec: Arc<dyn Codec<T>>,
+    messages: MessageType,
+    origins: Vec<Origin>,
     shared: Arc<Shared>,
     settings: Settings,
     /// None after an error of the disk.
     appender: Option<Appender>,
     block: BlockBuffer,
+    /// The bytes of records that a block can have, under the process's limit on the size of files.
+    block_bytes_max: usize,
     /// The bytes of one message. A user's codec must not reach the records before it.
     encoded: Vec<u8>,
     /// How many messages the block has, or stands for.
@@ -91,13 +103,15 @@ pub(super) struct Writer<T> {
 impl<T: Send + 'static> Writer<T> {
     pub(super) fn new(
         codec: Arc<dyn Codec<T>>,
+        messages: MessageType,
         shared: Arc<Shared>,
         settings: Settings,
         appender: Appender,
-        open_inputs: usize,
+        origins: Vec<Origin>,
     ) -> Self {
         Self {
             block: BlockBuffer::after(appender.head().last),
+            block_bytes_max: appender.block_bytes_max(),
             encoded: Vec::new(),
             stats: Stats { last: appender.head().last, ..Stats::default() },
             published: 0,
@@ -108,7 +122,9 @@ impl<T: Send + 'static> Writer<T> {
             codec,
             shared,
             settings,
-            open_inputs,
+            messages,
+            open_inputs: origins.len(),
+            origins,
             messages_in_block: 0,
             unstored: 0,
             undeclared: None,
@@ -234,8 +250,7 @@ impl<T: Send + 'static> Writer<T> {
         self.unstored += u64::from(matches!(input, Input::Message(..)));
         match input {
             _ if self.end.is_some() => {}
-            Input::Message(message, None) => self.add(seq, Record::Message(message)),
-            Input::Message(message, Some(input)) => self.add_published(seq, message, *input),
+            Input::Message(message, origin) => self.add_message(seq, message, *origin),
             Input::Request(Request::Tick) => {
                 self.ticks += 1;
                 self.add(seq, Record::Tick);
@@ -259,58 +274,85 @@ impl<T: Send + 'static> Writer<T> {
     }
 
     #[inline]
-    fn add(&mut self, seq: Seq, record: Record<&T>) {
-        let pushed = self.push(seq, record);
-        self.go_on_after(pushed);
-    }
-
-    fn add_published(&mut self, seq: Seq, message: &T, input: u64) {
-        match self.push(seq, Record::Message(message)) {
-            Err(error @ (Error::Codec { .. } | Error::TooLarge { .. })) => {
-                log!(WARN, cause = error; "a message of a topic is recorded as a gap");
-                self.shared.add_lost(seq.get()..=seq.get());
-                self.refused.push((input, seq));
-                self.messages_in_block += 1;
-                self.add(seq, Record::Gap(1));
-            }
-            pushed => self.go_on_after(pushed),
+    fn add_message(&mut self, seq: Seq, message: &T, origin: usize) {
+        self.encoded.clear();
+        if let Err(source) = self.codec.encode(message, &mut self.encoded) {
+            return self.refuse(seq, origin, Error::Codec { seq, source: source.into() });
+        }
+        if self.encoded.len() > RECORD_BYTES_MAX.min(self.block_bytes_max) {
+            return self.refuse(seq, origin, Error::TooLarge { seq, bytes: self.encoded.len() });
+        }
+        if !self.messages.is_settled()
+            && let Err(cause) = self.cover(seq)
+        {
+            return self.refuse(seq, origin, cause);
+        }
+        if self.make_room(seq, self.encoded.len()) {
+            self.messages_in_block += 1;
+            self.block.push(seq, Record::Message(&self.encoded));
+            self.count_record();
         }
     }
 
-    #[inline]
-    fn go_on_after(&mut self, pushed: Result) {
-        match pushed {
-            Ok(()) if self.block.is_full() => self.commit(),
-            Ok(()) => {}
+    /// Stores a larger shape if the encoded message needs one. Fails if no shape can describe the message.
+    #[inline(never)]
+    fn cover(&mut self, seq: Seq) -> Result {
+        let covered = self.messages.describe(&*self.codec, seq, &self.encoded);
+        match self.messages.grow_shape() {
+            Ok(None) => {}
+            Ok(Some(shape)) => {
+                self.commit();
+                if let Some(Err(error)) = self.appender.as_mut().map(|it| it.begin_shape(shape)) {
+                    self.appender = None;
+                    self.fail(error);
+                }
+            }
+            // The program cannot read what is stored.
             Err(error) => self.fail(error),
         }
+        covered
+    }
+
+    #[cold]
+    fn refuse(&mut self, seq: Seq, origin: usize, cause: Error) {
+        if !self.make_room(seq, 0) {
+            return;
+        }
+        log!(WARN, cause = cause; "a message is refused, and recorded as a gap");
+        let Origin { id, is_topic } = self.origins[origin];
+        self.shared.refuse(seq, cause, is_topic);
+        self.refused.push((id, seq));
+        self.messages_in_block += 1;
+        self.stats.refused += 1;
+        self.add(seq, Record::Gap(1));
+    }
+
+    /// Adds a tick or a gap.
+    fn add(&mut self, seq: Seq, record: Record<&[u8]>) {
+        if self.make_room(seq, 0) {
+            self.stats.gaps += u64::from(matches!(record, Record::Gap(_)));
+            self.block.push(seq, record);
+            self.count_record();
+        }
+    }
+
+    /// Prepares the block for a record with a message of so many bytes. False if the writer has ended.
+    #[inline]
+    fn make_room(&mut self, seq: Seq, bytes: usize) -> bool {
+        if seq <= self.block.last() {
+            self.fail(Error::Order { seq, last: self.block.last() });
+        } else if self.block.len() + bytes > self.block_bytes_max {
+            self.commit();
+        }
+        self.end.is_none()
     }
 
     #[inline]
-    fn push(&mut self, seq: Seq, record: Record<&T>) -> Result {
-        if seq <= self.block.last() {
-            return Err(Error::Order { seq, last: self.block.last() });
-        }
-        let record = match record {
-            Record::Message(message) => {
-                self.encoded.clear();
-                let encoded = self.codec.encode(message, &mut self.encoded);
-                encoded.map_err(|source| Error::Codec { seq, source: source.into() })?;
-                if self.encoded.len() > RECORD_BYTES_MAX {
-                    return Err(Error::TooLarge { seq, bytes: self.encoded.len() });
-                }
-                self.messages_in_block += 1;
-                Record::Message(&self.encoded[..])
-            }
-            Record::Tick => Record::Tick,
-            Record::Gap(missed) => {
-                self.stats.gaps += 1;
-                Record::Gap(missed)
-            }
-        };
-        self.block.push(seq, record);
+    fn count_record(&mut self) {
         self.stats.records += 1;
-        Ok(())
+        if self.block.is_full() {
+            self.commit();
+        }
     }
 
     /// Writes the block, if it has records, and publishes it.
@@ -323,7 +365,7 @@ impl<T: Send + 'static> Writer<T> {
         let synced = || self.shared.wake_ahead(last);
         if let Err(error) = appender.append(&mut self.block, time.into(), limit, synced) {
             self.appender = None;
-            // This loss comes before that of a message which was refused meanwhile.
+            // This loss comes before any that was found meanwhile.
             self.end = Some(Err(error));
             return;
         }

@@ -322,3 +322,43 @@ fn a_domain_behind_a_leaf_node_also_over_a_restart_of_its_hub() {
     finish(standby, "after\n", 0);
     assert_eq!(leaf.run("cat b", "", 0), "line\nduring\nafter\n");
 }
+
+#[test]
+fn a_login_that_has_worked_waits_for_its_renewed_file() {
+    let Some(mut site) = Site::start("authorization { token: sesame }") else { return };
+    fs::write(site.root.path().join("token"), "sesame\n").unwrap();
+    site.run("create URL a --replicas 1 --token-file token", "", 0);
+    let words = "append a --stream URL --token-file token --lease 60";
+    let mut writer = site.start_until(words, "writing");
+    let standby = site.start_until(&words.replace(" a ", " b "), "standing by");
+
+    site.cluster.servers[0].kill();
+    site.cluster.servers[0].replace_setting("sesame", "barley").unwrap();
+    site.cluster.heal().unwrap();
+    writer.write(b"during\n");
+    // A login that has never worked is given up after a second. The others outlast two of these.
+    for _ in 0..2 {
+        assert!(site.run("status URL --token-file token", "", 1).contains("refuse the token"));
+    }
+    fs::write(site.root.path().join("token"), "barley\n").unwrap();
+    finish(writer, "", 0);
+    finish(standby, "after\n", 0);
+    assert_eq!(site.run("cat b", "", 0), "during\nafter\n");
+}
+
+#[test]
+fn a_root_certificate_works_beside_a_bad_file_in_the_store_of_the_system() {
+    let mut keys = Keys::new();
+    let params = of_authority(CertificateParams::default());
+    let authority = Authority::self_signed(params, rcgen::KeyPair::generate().unwrap()).unwrap();
+    keys.write("authority.pem", &authority.pem());
+    let mut own = of_server();
+    own.distinguished_name.push(rcgen::DnType::CommonName, "server");
+    let server = keys.certificate("server", &own, Some(&authority));
+    let Some(site) = Site::start(&format!("tls {{ {server} }}")) else { return };
+
+    let cut = keys.write("cut.pem", &authority.pem()[..200]);
+    let root = keys.folder.path().join("authority.pem");
+    let mut command = site.command("create URL a --replicas 1 --root-certificate");
+    finish(Running::of(command.arg(root).env("SSL_CERT_FILE", cut)), "", 0);
+}

@@ -41,6 +41,7 @@ impl Site {
         let words = words.replace("URL", "nats://HOST/lines").replace("HOST", &hosts.join(","));
         let mut command = Command::new(PROGRAM);
         command.arg("journal").args(words.split(' ')).current_dir(&self.root);
+        command.env("MAINSPRING_TRUST_SYNC", "1");
         command
     }
 

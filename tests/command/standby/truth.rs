@@ -35,6 +35,39 @@ fn status_finds_a_silent_writer_and_a_server_that_syncs_late() {
     );
 }
 
+#[test]
+fn create_needs_to_know_that_each_server_syncs() {
+    let (Some(mut site), Some(other)) = (Site::start(""), Site::start("")) else { return };
+    let create = |site: &Site, options: &str, code| {
+        let mut command = site.command(format!("create URL a --replicas 1 {options}").trim());
+        super::finish(
+            crate::journal::Running::of(command.env_remove("MAINSPRING_TRUST_SYNC")),
+            "",
+            code,
+        )
+    };
+    let change = |site: &mut Site, old, new| {
+        site.cluster.servers[0].kill();
+        site.cluster.servers[0].replace_setting(old, new).unwrap();
+        site.cluster.heal().unwrap();
+    };
+    let [own, foreign] =
+        [&site, &other].map(|it| format!("--monitor {}", it.cluster.servers[0].monitor));
+
+    assert_says(&create(&site, "", 1), "`jetstream { sync_interval: always }`");
+    assert_says(&create(&site, "--monitor HOST", 1), "cannot check");
+    change(&mut site, "sync_interval: always", "sync_interval: 2m");
+    assert_says(&create(&site, &own, 1), "acknowledges before it syncs");
+    assert_says(&site.run("status URL", "", 1), "it does not exist");
+
+    change(&mut site, "sync_interval: 2m", "sync_interval: always");
+    change(&mut site, "server_name: n0", "server_name: own");
+    assert_says(&create(&site, &foreign, 1), "no monitoring address is that of the server \"own\"");
+    create(&site, &own, 0);
+    assert_says(&create(&site, "", 1), "it exists already");
+    create(&other, "--trust-sync", 0);
+}
+
 #[track_caller]
 fn assert_says(said: &str, words: &str) {
     assert!(said.contains(words), "{words:?} is not in: {said}");

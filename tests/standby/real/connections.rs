@@ -56,7 +56,7 @@ fn each_address_of_a_name_is_tried_and_tls_checks_the_name() {
 
     let at =
         |name| Stream::at(&format!("tls://{name}:{port}/quotes")).unwrap().root_certificate(&chain);
-    site.stream = at("servers");
+    site.stream = at("servers").trust_sync();
     site.stream.create(site.folder("a"), 1).unwrap();
     site.writer("a").store_all([1]);
     for wrong in ["other", "127.0.0.3"] {

@@ -47,6 +47,8 @@ fn pulls_and_pieces_keep_to_the_limits_of_a_server_and_of_an_account() {
     for settings in [
         "jetstream { store_dir: $DISK, limits { max_request_batch: 7, max_ack_pending: 1 } }",
         "max_payload: 20KB",
+        "max_payload: 128KB\nmax_pending: 256KB",
+        "max_payload: 20KB\nmax_pending: 20KB",
         &account("", "max_payload: 20KB"),
     ] {
         let Some(site) = Site::bare(1, settings) else { return };
@@ -64,6 +66,25 @@ fn consumers_and_pieces_keep_to_the_limits_of_a_stream() {
         json!({"inactive_threshold": 3_000_000_000_u64, "max_ack_pending": 1}),
     );
     site.assert_all_sizes_pass();
+}
+
+#[test]
+fn a_writer_follows_limits_that_fall_while_it_is_connected() {
+    let Some(mut site) = Site::bare(1, "max_payload: 1MB") else { return };
+    site.stream.create(site.folder("a"), 1).unwrap();
+    let (mut writer, record) = (site.writer("a"), vec![2; 700 << 10]);
+    writer.store(record.clone()).unwrap();
+
+    site.set("max_msg_size", 200_000);
+    writer.store(record.clone()).unwrap();
+    site.cluster.servers[0].kill();
+    site.cluster.servers[0].replace_setting("1MB", "150KB").unwrap();
+    site.cluster.heal().unwrap();
+    writer.journal.save(writer.journal.last(), &record).unwrap();
+
+    let mut reader = site.mirror("b").read_after(SCHEMA, Raw, Seq::ZERO).unwrap();
+    assert!(messages_of(&drain(&mut reader).0) == [&record[..]; 2]);
+    assert!(journal::latest_snapshot(site.folder("b")).unwrap().unwrap().1 == record);
 }
 
 #[test]
@@ -92,7 +113,7 @@ fn a_limit_that_forbids_the_work_is_named() {
     for (limit, settings) in cases {
         let Some(site) = Site::bare(1, &settings) else { return };
         let stream = site.stream.clone().patience(Duration::from_secs(1));
-        let other = journal::Stream::at(&site.cluster.url("other")).unwrap();
+        let other = journal::Stream::at(&site.cluster.url("other")).unwrap().trust_sync();
         let work = || {
             site.stream.create(site.folder("a"), 1)?;
             other.create(site.folder("other"), 1)?;

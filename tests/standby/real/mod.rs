@@ -63,7 +63,7 @@ impl Site {
     fn on(hosts: &[Host], settings: &str) -> Option<Self> {
         let root = has_server().then(tempfile::tempdir)?.unwrap();
         let cluster = Cluster::start_on(root.path(), hosts, settings).unwrap();
-        let stream = Stream::at(&cluster.url("quotes")).unwrap();
+        let stream = Stream::at(&cluster.url("quotes")).unwrap().trust_sync();
         Some(Self { cluster, stream, root, _last_panic: LastPanic::new() })
     }
 

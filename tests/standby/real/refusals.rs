@@ -104,7 +104,7 @@ fn tls_and_a_login_work_and_each_wrong_part_is_named() {
 
     let untrusting =
         Stream::at(&site.cluster.url("quotes").replace("nats://", "tls://writer:p%40ss@")).unwrap();
-    site.stream = untrusting.clone().root_certificate(right);
+    site.stream = untrusting.clone().root_certificate(right).trust_sync();
     site.stream.create(site.folder("a"), 1).unwrap();
     let mut writer = site.writer("a");
     crate::machine::serve(&mut writer, &mut 0, 6).unwrap();

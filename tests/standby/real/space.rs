@@ -57,6 +57,22 @@ fn a_thousand_saves_without_records_need_bounded_space() {
     save_and_prune_a_thousand_times(false);
 }
 
+/// Each run is a new writer, and none leaves enough marks to end a segment.
+#[test]
+fn the_marks_of_many_short_runs_need_bounded_space() {
+    let Some(site) = Site::bare(1, "") else { return };
+    site.stream.clone().max_bytes(40_000).create(site.folder("a"), 1).unwrap();
+    for round in 0..60 {
+        let mirror = site.mirror("a");
+        mirror.stand_by(&"a".repeat(255));
+        let mut writer = Running::start(mirror.into_journal(SCHEMA, Raw).unwrap()).unwrap();
+        writer.store_all([round]);
+        writer.journal.save(writer.journal.last(), b"state").unwrap();
+        writer.journal.prune(writer.journal.last()).unwrap();
+    }
+    assert!(site.stream.status().unwrap().bytes < 20_000);
+}
+
 #[test]
 fn a_stopped_mirror_is_pruned_up_to_its_own_snapshot_and_goes_on() {
     let Some(site) = Site::start(1) else { return };

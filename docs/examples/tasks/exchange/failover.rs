@@ -23,7 +23,7 @@ pub(crate) fn show() -> Result {
     let folder = Scratch::new();
     let cluster = Cluster::start(&folder.0, 3, "")?;
     let url = cluster.url("exchange");
-    Stream::at(&url)?.create(folder.0.join("a"), 3)?;
+    Stream::at(&url)?.trust_sync().create(folder.0.join("a"), 3)?;
     println!("three servers have the stream {url}");
 
     let addresses = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));

@@ -93,7 +93,7 @@ async fn serve(
     (applied, book): (Seq, Book),
     options: &Options,
 ) -> Result {
-    let journal = journal.segment_bytes(options.segment_bytes).upgrade_only_at_snapshot();
+    let journal = journal.segment_bytes(options.segment_bytes);
     let recovered = journal.last();
     let engine = Engine::builder().capacity(CAPACITY).start_after(recovered).build()?;
     let (requests, input) = engine.channel();

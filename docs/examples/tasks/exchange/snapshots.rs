@@ -51,8 +51,7 @@ pub(crate) fn run(
 
 /// Prunes first, since a full disk may need the space. The snapshot `before` stays, and all that a reader still needs.
 fn save(journal: &Journal<Input>, book: &Book, seq: Seq, before: Seq) -> Result {
-    let readers = journal.stats().readers;
-    journal.prune(readers.iter().map(|reader| reader.applied).fold(before, Seq::min))?;
+    journal.prune(before)?;
     journal.save(seq, &serde_json::to_vec(book)?)?;
     print_line(format!("saved a snapshot at {seq}"));
     Ok(())

@@ -130,9 +130,7 @@ impl Unhandled {
 
     /// Returns the first lost number that is not below `seq`.
     pub(crate) fn first_lost_from(&self, seq: u64) -> Option<u64> {
-        let lost = &self.notes.lock().jobs.lost;
-        let next = || lost.0.range(seq..).next().map(|(&first, _)| first);
-        lost.first_around(seq).map(|_| seq).or_else(next)
+        self.notes.lock().jobs.lost.first_from(seq)
     }
 
     /// Has the end of an open job wake `parker`. A last look has to follow. Returns the waiter's key.
@@ -205,6 +203,12 @@ impl LostRanges {
     #[cfg(all(feature = "journal", unix))]
     pub(crate) fn ranges(&self) -> impl Iterator<Item = RangeInclusive<u64>> {
         self.0.iter().map(|(first, last)| *first..=*last)
+    }
+
+    /// Returns the first lost number that is not below `seq`.
+    pub(crate) fn first_from(&self, seq: u64) -> Option<u64> {
+        let next = || self.0.range(seq..).next().map(|(&first, _)| first);
+        self.first_around(seq).map(|_| seq).or_else(next)
     }
 
     /// Returns the first number of the range that has this one.

@@ -3,13 +3,34 @@
 //! Each input declares its progress as a stage does, and ends early if the store fails. An input with a message that is
 //! not stored stays among the active ones. So a declaration costs no time for the silent inputs.
 
+use std::sync::Weak;
+
 use super::Merge;
 use crate::engine::clock::Seq;
+use crate::engine::driver::LossListener;
+use crate::engine::handle::Engine;
 use crate::engine::receive::Receiver;
 use crate::engine::receive::forms::Reader;
 use crate::engine::receive::progress::Outcome;
 
+impl Engine {
+    /// Moves the clock to `seq`, if the engine has assigned no number yet.
+    pub(crate) fn start_after_if_unused(&self, seq: Seq) {
+        self.shard.start_after_if_unused(seq);
+    }
+
+    /// Has each wait for a progress call `listener` if it fails for a lost message.
+    pub(crate) fn listen_to_losses(&self, listener: Weak<LossListener>) {
+        self.shard.engine.stores.listen(listener);
+    }
+}
+
 impl<T: Send + 'static> Receiver<T> {
+    /// Has each wait for a progress of this receiver's engine call `listener` if it fails for a lost message.
+    pub(crate) fn listen_to_losses(&self, listener: Weak<LossListener>) {
+        self.shard.engine.stores.listen(listener);
+    }
+
     /// Maps the receiver as [`map_then`](Self::map_then) does, for a store. A call for messages does not pass over its
     /// gaps: it reports a notice.
     pub(crate) fn map_for_store<M: 'static>(
@@ -25,6 +46,15 @@ impl<T: Send + 'static> Receiver<T> {
 }
 
 impl<M: 'static> Merge<M> {
+    /// Returns the lowest number of a message that waits at an input, also if a dependency holds that back.
+    pub(crate) fn first_waiting(&mut self) -> Option<Seq> {
+        let mut first = u64::MAX;
+        self.reader
+            .inputs
+            .for_all(|input| first = input.first_waiting().map_or(first, |it| it.min(first)));
+        (first < u64::MAX).then_some(Seq::new(first))
+    }
+
     /// The messages up to this number are stored, or were [refused](Self::refuse).
     pub(crate) fn declare_stored(&mut self, seq: Seq) {
         self.reader.inputs.for_active(|input| {
@@ -49,13 +79,13 @@ impl<M: 'static> Merge<M> {
     /// The store takes no further message.
     pub(crate) fn note_end_of_store(&self) {
         if let Some(shard) = &self.reader.shard {
-            shard.engine.ended_stores.add(1);
+            shard.engine.stores.ended.add(1);
         }
     }
 
     /// Whether another store of the engine has ended, and so may have lost messages.
     pub(crate) fn follows_ended_store(&self) -> bool {
-        self.reader.shard.as_ref().is_some_and(|shard| shard.engine.ended_stores.get() > 0)
+        self.reader.shard.as_ref().is_some_and(|shard| shard.engine.stores.ended.get() > 0)
     }
 
     /// The store has failed, and has lost so many messages that it had received. No progress moves any more.

@@ -200,6 +200,11 @@ impl ReceiverProgress {
         let lost =
             unhandled.and_then(|it| it.lost_from(seq)).or_else(|| self.cell.missed_from(seq));
 
+        #[cfg(all(feature = "journal", unix))]
+        if lost.is_some() {
+            self.shard.engine.stores.report_loss(Seq::new(seq));
+        }
+
         // The earlier jobs do not count if they cannot end any more, or have no order with this one.
         let reached = if has_ended || self.is_shared() { passed } else { handled };
         match lost {

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use super::folder::{File, Folder, HeadFile, POLL, Presence, segment_name};
 use super::format::{BlockBuffer, Head, Id, SegmentHeader, Time};
+use super::framed::Framed;
 use super::segment::Position;
 use super::shapes::Shape;
 use super::upstream::{Change, Upstream, commit};
@@ -22,6 +23,8 @@ use crate::journal::error::{Error, Result};
 use zeros::ZerosAhead;
 
 const WITNESS_BYTES: usize = 32;
+/// The header of a block, and the bytes of a record beside its message, are less than this.
+const FRAME_BYTES_MAX: usize = 64;
 
 /// The end of a journal, open for writing.
 pub(in crate::journal) struct Appender {
@@ -32,6 +35,8 @@ pub(in crate::journal) struct Appender {
     end: Position,
     /// The size of the file, with the zeros ahead.
     size: u64,
+    /// The process's limit on that size.
+    size_max: u64,
     zeros: ZerosAhead,
     /// The last bytes before the end.
     witness: Witness,
@@ -52,6 +57,7 @@ impl Appender {
         let witness = Witness::read(&file, end.offset)?;
         let head_file = folder.reset_head(header.id, end.head_in(&header))?;
         Ok(Self {
+            size_max: folder.file_bytes_max(),
             folder,
             header,
             file,
@@ -101,8 +107,14 @@ impl Appender {
         self.end.time
     }
 
-    /// Writes a block, and syncs it. Begins a new segment first if this one has reached `segment_bytes`, or if the
-    /// upstream wants one.
+    /// Returns up to how many bytes a block may get by a further message, so that it fits into an empty segment.
+    pub(in crate::journal) fn block_bytes_max(&self) -> usize {
+        let size_max = usize::try_from(self.size_max).unwrap_or(usize::MAX);
+        size_max.saturating_sub(self.header.len() + FRAME_BYTES_MAX)
+    }
+
+    /// Writes a block, and syncs it. Begins a new segment first if this one has reached `segment_bytes`, if the block
+    /// would pass the process's limit on the size of files, or if the upstream wants one.
     ///
     /// `synced` is called before the last checks, so the call can still fail after it.
     pub(in crate::journal) fn append(
@@ -114,6 +126,7 @@ impl Appender {
     ) -> Result {
         if self.has_records()
             && (self.end.offset >= segment_bytes
+                || self.end.offset + block.len() as u64 > self.size_max
                 || self.upstream.as_deref().map_or(Ok(false), Upstream::wants_segment)?)
         {
             self.roll()?;
@@ -187,6 +200,30 @@ impl Appender {
                 return Ok(());
             }
             self.folder.pause(POLL);
+        }
+    }
+
+    /// Stores the content of a shape for the records that follow. Waits for the descriptors that this takes.
+    pub(in crate::journal) fn begin_shape(&mut self, content: Vec<u8>) -> Result {
+        let shape = Shape { after: self.end.last, content };
+        self.shape = Some(shape.clone());
+        loop {
+            match self.try_begin_shape(&shape) {
+                Err(error) if error.lacks_descriptors() => self.folder.pause(POLL),
+                result => return result,
+            }
+        }
+    }
+
+    fn try_begin_shape(&mut self, shape: &Shape) -> Result {
+        let (folder, file) = (self.folder.clone(), Framed::Shape(shape.after));
+        file.prepare(&folder, self.id(), &shape.content)?;
+        let publish = || folder.publish(&file.name());
+        // Mirrors learn of shapes only with a segment.
+        if self.has_records() || self.upstream.is_some() {
+            self.begin_segment(self.header.schema.clone(), publish)
+        } else {
+            publish()
         }
     }
 

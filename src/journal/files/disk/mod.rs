@@ -38,6 +38,11 @@ pub trait Disk: Send + Sync {
     /// Returns the names in the folder.
     fn list(&self) -> io::Result<Vec<String>>;
 
+    /// Returns the name, the size and the time of the last write of each file, as far as they can be found.
+    fn measure(&self) -> Vec<(String, u64, SystemTime)> {
+        Vec::new()
+    }
+
     /// Opens a file for reading.
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
 

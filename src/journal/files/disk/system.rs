@@ -151,6 +151,18 @@ impl Disk for SystemDisk {
         entries.map(|it| Ok(it?.file_name().to_string_lossy().into_owned())).collect()
     }
 
+    fn measure(&self) -> Vec<(String, u64, SystemTime)> {
+        let measure = |name: String| {
+            let (folder, path) = self.place.locate(&name);
+            let found = statat(folder, &*path, AtFlags::empty()).ok()?;
+            let written_at =
+                Duration::new(found.st_mtime.try_into().ok()?, found.st_mtime_nsec as _);
+            let is_file = FileType::from_raw_mode(found.st_mode).is_file();
+            is_file.then(|| (name, found.st_size as _, SystemTime::UNIX_EPOCH + written_at))
+        };
+        self.list().unwrap_or_default().into_iter().filter_map(measure).collect()
+    }
+
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
         self.open_with(name, OFlags::RDONLY)
     }

@@ -21,7 +21,7 @@ use crate::journal::files::format::{BlockHeader, Contents, Head, Id, Seed, Segme
 use crate::journal::files::framed::Framed;
 use crate::journal::files::recovery::Recovered;
 use crate::journal::files::segment::{Position, Segment};
-use crate::journal::files::shapes::{MessageType, Shape};
+use crate::journal::files::shapes::Shape;
 use crate::journal::files::upstream::Upstream;
 use crate::journal::stats::{SlowSyncs, Stats, Synced};
 
@@ -409,16 +409,12 @@ pub(in crate::journal) struct Handover {
 
 impl Handover {
     /// Opens the folder for writing. Fails unless it still ends where the stream does.
-    pub(in crate::journal) fn recover(
-        self,
-        folder: &Folder,
-        messages: &MessageType,
-    ) -> Result<Recovered> {
+    pub(in crate::journal) fn recover(self, folder: &Folder, schema: &Schema) -> Result<Recovered> {
         // After an error, the release of the claim still needs the lock.
         let lock = Arc::new(self.lock);
         let upstream = self.upstream;
         folder.list_journal()?;
-        let mut recovered = folder.recover_locked(Box::new(lock.clone()), messages)?;
+        let mut recovered = folder.recover_locked(Box::new(lock.clone()), schema)?;
         let appender = &mut recovered.appender;
         appender.upstream = Some(upstream);
         if self.end == Some((appender.id(), appender.head())) {

@@ -146,6 +146,12 @@ impl Attempt<'_> {
         for &after in listing.shapes.iter().filter(|after| **after < head.last) {
             self.copy_if_there(Framed::Shape(after))?;
         }
+        // A prune deletes a shape after its segments, which the copy may have.
+        let shapes = &listing.shapes[listing.shapes_before(first)..];
+        let now = self.from.list()?;
+        if shapes.first().is_some_and(|it| *it < head.last && !now.shapes.contains(it)) {
+            return Err(Error::Pruned { first: now.segments.first().copied().unwrap_or(first) });
+        }
         self.prepared.iter().chain(&records).try_for_each(|name| self.to.publish(name))?;
         let moved = self.finish(head, newest.unwrap_or(first))?;
         (self.progress)(self.bytes, self.bytes);

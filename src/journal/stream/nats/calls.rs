@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::api::{self, code};
-use super::consumer::{self, Consumer, OldConsumers};
+use super::consumer::{self, Consumer, OldConsumers, PullLimit};
 use super::host::Host;
 use super::session::{Session, transient, within};
 use crate::engine::now;
@@ -47,6 +47,7 @@ pub(in crate::journal::stream) struct Learned {
     /// The login and the certificates, as of the last time that their files could be used.
     pub(super) options: Option<ConnectOptions>,
     old_consumers: OldConsumers,
+    pull_limit: PullLimit,
 }
 
 pub(super) struct Calls {
@@ -277,7 +278,18 @@ impl Connection for Calls {
             self.consumer.as_mut().ok_or_else(|| transient("the consumer has failed"))?;
         let timeout = timeout.max(self.timeout) + PULL_TIME;
         let (prefix, mut pulled) = (api::prefix(&self.target.name, token), Vec::new());
-        let result = self.session.run(consumer.pull(&self.client, &prefix, timeout, &mut pulled));
+        let mut limit = self.target.learned.lock().pull_limit;
+        let result = self.session.run(consumer.pull(
+            &self.client,
+            &prefix,
+            timeout,
+            &mut limit,
+            &mut pulled,
+        ));
+        if matches!(result, Err(Failure::Transient(_))) {
+            limit.note_failure();
+        }
+        self.target.learned.lock().pull_limit = limit;
         if result.is_err() {
             self.give_up_consumer();
         }

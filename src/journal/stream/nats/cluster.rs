@@ -11,7 +11,7 @@ use percent_encoding::percent_decode_str;
 use super::api::{self, wrong_setting};
 use super::calls::{Calls, Peer, Target};
 use super::host::Host;
-use super::login::{self, Login};
+use super::login::{self, Login, Secret};
 use super::session::{Session, transient};
 use super::tls::{self, Tls};
 use crate::base::log;
@@ -67,7 +67,7 @@ impl Cluster {
             shown: format!("{scheme}://{rest}").into(),
             login: Login {
                 user: (!user.is_empty()).then(|| decoded(user)),
-                password: decoded(password),
+                password: Secret::Text(decoded(password)),
                 ..Login::default()
             },
             tls: Tls { is_in_url: scheme == "tls", ..Tls::default() },
@@ -98,7 +98,6 @@ impl Cluster {
             return Err(Failure::Refused(tls::awaited_first()));
         }
         let (session, client) = connected?.map_err(|error| self.explain(&peer, &error))?;
-        self.target.learned.lock().has_connected = true;
 
         let version = client.server_info().version;
         if version.split('.').map_while(|it| it.parse::<u32>().ok()).lt([2, 15]) {
@@ -106,6 +105,7 @@ impl Cluster {
                 version.escape_debug().collect(),
             )));
         }
+        self.target.learned.lock().has_connected = true;
         Ok(Calls::new(self.target.clone(), peer, session, client, timeout))
     }
 
@@ -196,7 +196,13 @@ impl Servers for Cluster {
             }
             host.note_failure(address);
         }
-        Err(failure_of_host(&failures))
+        Err(match failure_of_host(&failures) {
+            // The login service may be away, or the file of a login may be renewed late.
+            Failure::Refused(reason) if self.target.learned.lock().has_connected => {
+                Failure::RefusedForNow(reason)
+            }
+            failure => failure,
+        })
     }
 
     fn piece_bytes(&self) -> usize {

@@ -17,6 +17,10 @@ use crate::journal::stream::server_calls::{Attempt, PULL_TIME};
 /// What a request asks for. Each other answer queues behind that, so the larger size is only for a fast link.
 const PULL_BYTES_MIN: usize = 600 << 10;
 const PULL_BYTES_MAX: usize = 4 << 20;
+/// A server takes a payload of at least 16 KiB, and may hold back so much for a client.
+const PULL_BYTES_FLOOR: usize = 8 << 10;
+/// After so many requests that have used up a lowered limit, the limit doubles.
+const PULLS_PER_DOUBLING: u32 = 64;
 /// The servers remove a consumer that gets no pull for so long.
 const CONSUMER_LIFE: Duration = Duration::from_secs(10);
 const OLD_CONSUMERS_MAX: usize = 16;
@@ -39,6 +43,43 @@ fn at_most(wanted: u64, limit: &Value) -> u64 {
     limit.as_u64().filter(|it| *it > 0).map_or(wanted, |limit| limit.min(wanted))
 }
 
+/// The most bytes that a request may ask for.
+///
+/// A server drops a client for which it holds more than its `max_pending`, and tells no client that setting. So the
+/// limit falls when a connection ends during a request, and rises slowly.
+#[derive(Clone, Copy)]
+pub(super) struct PullLimit {
+    bytes: usize,
+    /// The size of the last request.
+    asked: usize,
+    /// The requests that have used up the limit since it has changed.
+    used_up: u32,
+}
+
+impl Default for PullLimit {
+    fn default() -> Self {
+        Self { bytes: PULL_BYTES_MAX, asked: PULL_BYTES_MAX, used_up: 0 }
+    }
+}
+
+impl PullLimit {
+    pub(super) fn note_failure(&mut self) {
+        (self.bytes, self.used_up) = ((self.asked / 2).max(PULL_BYTES_FLOOR), 0);
+    }
+
+    fn note_used_up(&mut self) {
+        self.used_up += 1;
+        if self.used_up == PULLS_PER_DOUBLING {
+            (self.bytes, self.used_up) = ((2 * self.bytes).min(PULL_BYTES_MAX), 0);
+        }
+    }
+
+    fn ask_for(&mut self, wanted: usize) -> usize {
+        self.asked = wanted.min(self.bytes);
+        self.asked
+    }
+}
+
 pub(super) struct Consumer {
     /// The subject of its pulls.
     subject: String,
@@ -48,6 +89,10 @@ pub(super) struct Consumer {
     messages: Subscriber,
     /// What the open request may still bring. Zero if none is open.
     bytes_left: usize,
+    /// The bytes that the last request has asked for.
+    asked: usize,
+    /// That request is for one message, which is above the limit.
+    is_single: bool,
 }
 
 impl Consumer {
@@ -58,7 +103,7 @@ impl Consumer {
     ) -> Attempt<Self> {
         let inbox = client.new_inbox();
         let messages = client.subscribe(inbox.clone()).await.map_err(transient)?;
-        Ok(Self { subject, settings, inbox, messages, bytes_left: 0 })
+        Ok(Self { subject, settings, inbox, messages, bytes_left: 0, asked: 0, is_single: false })
     }
 
     /// Returns when the request has ended, or all messages of the stream have come. The timeout is for each message.
@@ -67,11 +112,12 @@ impl Consumer {
         client: &Client,
         prefix: &str,
         timeout: Duration,
+        limit: &mut PullLimit,
         pulled: &mut Vec<Bytes>,
     ) -> Attempt {
         let began = now();
         if self.bytes_left == 0 {
-            within(timeout, self.request(client, PULL_BYTES_MIN)).await?;
+            within(timeout, self.request(client, limit.ask_for(PULL_BYTES_MIN), None)).await?;
         }
         let mut has_more = true;
         while self.bytes_left > 0 {
@@ -83,28 +129,42 @@ impl Consumer {
             };
             let message = message.ok_or_else(|| transient("the connection has closed"))?;
             if message.subject.starts_with(prefix) {
-                self.bytes_left = self.bytes_left.saturating_sub(message.length);
+                self.bytes_left = self.bytes_left.saturating_sub(if self.is_single {
+                    usize::MAX
+                } else {
+                    message.length
+                });
                 has_more = has_more_behind(&message);
                 pulled.push(message.payload);
+            } else if pulled.is_empty()
+                && self.asked < PULL_BYTES_MIN
+                && is_next_too_large(&message)
+            {
+                within(timeout, self.request(client, PULL_BYTES_MIN, Some(1))).await?;
             } else {
                 check_end_of_request(&message)?;
                 self.bytes_left = 0;
             }
         }
 
+        if has_more && !pulled.is_empty() {
+            limit.note_used_up();
+        }
+
         // On a link that brings the larger size within a second, the server reads on while the mirror writes.
         let bytes: usize = pulled.iter().map(Bytes::len).sum();
         if has_more && bytes as f64 / (now() - began).as_secs_f64() > PULL_BYTES_MAX as f64 {
-            within(timeout, self.request(client, PULL_BYTES_MAX)).await?;
+            within(timeout, self.request(client, limit.ask_for(PULL_BYTES_MAX), None)).await?;
         }
         Ok(())
     }
 
-    async fn request(&mut self, client: &Client, bytes: usize) -> Attempt {
+    async fn request(&mut self, client: &Client, bytes: usize, count: Option<u64>) -> Attempt {
+        (self.asked, self.is_single) = (bytes, count.is_some());
         let bytes = at_most(bytes as u64, &self.settings["max_bytes"]);
         let body = json!({
             // Unless the servers have a limit, only the bytes and the time end a request.
-            "batch": at_most(bytes, &self.settings["max_batch"]),
+            "batch": at_most(count.unwrap_or(bytes), &self.settings["max_batch"]),
             "max_bytes": bytes,
             "expires": at_most(PULL_TIME.as_nanos() as u64, &self.settings["max_expires"]),
         });
@@ -152,11 +212,16 @@ fn has_more_behind(message: &Message) -> bool {
     message.reply.as_ref().is_some_and(|subject| !subject.ends_with(".0"))
 }
 
+fn is_next_too_large(message: &Message) -> bool {
+    message.description.as_deref() == Some("Message Size Exceeds MaxBytes")
+}
+
 /// Fails unless a status says that the time, the bytes or the count of a request are used up.
 fn check_end_of_request(message: &Message) -> Attempt {
     let text = message.description.as_deref().unwrap_or("it is gone");
     if message.status == Some(StatusCode::TIMEOUT)
-        || ["Message Size Exceeds MaxBytes", "Batch Completed"].contains(&text)
+        || is_next_too_large(message)
+        || text == "Batch Completed"
     {
         Ok(())
     } else {

@@ -17,9 +17,37 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 #[derive(Clone, Default)]
 pub(in crate::journal::stream) struct Login {
     pub(in crate::journal::stream) user: Option<String>,
-    pub(in crate::journal::stream) password: String,
-    pub(in crate::journal::stream) token: Option<String>,
+    pub(in crate::journal::stream) password: Secret,
+    pub(in crate::journal::stream) token: Option<Secret>,
     pub(in crate::journal::stream) key: Option<KeyFile>,
+}
+
+/// A password or a token.
+#[derive(Clone)]
+pub(in crate::journal::stream) enum Secret {
+    Text(String),
+    /// Its first line has the secret.
+    File(PathBuf),
+}
+
+impl Default for Secret {
+    fn default() -> Self {
+        Self::Text(String::new())
+    }
+}
+
+impl Secret {
+    fn read(&self, kind: &str) -> Result<String, StreamRefusal> {
+        match self {
+            Self::Text(text) => Ok(text.clone()),
+            Self::File(file) => {
+                let text = text_of(file, kind)?;
+                let line = text.split(['\r', '\n']).next().filter(|line| !line.is_empty());
+                line.map(Into::into)
+                    .ok_or_else(|| wrong(format!("the first line of the {kind} file is empty")))
+            }
+        }
+    }
 }
 
 /// A file with the key that signs a server's challenge.
@@ -35,17 +63,18 @@ impl Login {
         mut options: ConnectOptions,
     ) -> Result<ConnectOptions, StreamRefusal> {
         if let Some(user) = &self.user {
-            options = options.user_and_password(user.clone(), self.password.clone());
+            options = options.user_and_password(user.clone(), self.password.read("password")?);
         }
         if let Some(token) = &self.token {
-            options = options.token(token.clone());
+            options = options.token(token.read("token")?);
         }
         match &self.key {
             None => Ok(options),
             Some(KeyFile::Nkey(file)) => Ok(options.nkey(seed_in(&text_of(file, "NKey")?)?)),
             Some(KeyFile::Credentials(file)) => {
-                // The client's parser needs the end of the last line.
-                options.credentials(&(text_of(file, "credentials")? + "\n")).map_err(|_| {
+                // The client's parser needs the end of each line, and no space around it.
+                let text = text_of(file, "credentials")?;
+                options.credentials(&String::from_iter(text.lines().flat_map(|it| [it.trim(), "\n"]))).map_err(|_| {
                     wrong(
                         "the credentials file lacks a JWT or an intact seed; give the `.creds` file of a \
                          user, or give a seed alone as an NKey file",
@@ -93,7 +122,8 @@ pub(super) fn read(file: &Path) -> io::Result<Vec<u8>> {
 fn text_of(file: &Path, kind: &str) -> Result<String, StreamRefusal> {
     let bytes = read(file)
         .map_err(|error| wrong(format!("cannot read the {kind} file: {error}; check its path")))?;
-    Ok(String::from_utf8_lossy(&bytes).replace('\u{feff}', ""))
+    // A byte order mark tells the encoding.
+    Ok(encoding_rs::UTF_8.decode(&bytes).0.replace('\u{feff}', ""))
 }
 
 /// The tools of NATS write a seed alone, with its public key, or between lines of dashes.

@@ -21,4 +21,4 @@ mod session;
 mod tls;
 
 pub(super) use cluster::Cluster;
-pub(super) use login::KeyFile;
+pub(super) use login::{KeyFile, Secret};

@@ -2,13 +2,14 @@
 
 use std::error::Error;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use async_nats::{ConnectError, ConnectErrorKind, ConnectOptions};
-use rustls::{AlertDescription, CertificateError, InvalidMessage};
+use rustls::{AlertDescription, CertificateError, ClientConfig, InvalidMessage, RootCertStore};
 
 use super::login::read;
-use crate::base::tls::{Certificates, explain_failure};
+use crate::base::tls::{Certificates, explain_failure, provider};
 use crate::journal::error::StreamRefusal;
 
 #[derive(Clone, Default)]
@@ -25,17 +26,41 @@ pub(in crate::journal::stream) struct Tls {
 impl Tls {
     pub(super) fn add_to(&self, options: ConnectOptions) -> Result<ConnectOptions, StreamRefusal> {
         if !(self.is_in_url || self.is_first || self.roots.is_some() || self.identity.is_some()) {
-            // A server may still demand TLS.
-            return Ok(options.tls_optional());
+            // A server may still demand TLS. Most do not, so the system's store is read only once.
+            static OF_SYSTEM: LazyLock<ClientConfig> =
+                LazyLock::new(|| Tls::default().config().unwrap_or_else(|_| trusting_none()));
+            return Ok(options.tls_optional().tls_client_config(OF_SYSTEM.clone()));
         }
 
-        // The client's own settings would panic in a program that has two providers of algorithms.
-        let config = self.certificates().map_err(StreamRefusal::Tls)?.client();
-        let config = config.map_err(|error| refused(error.to_string()))?.ok_or_else(|| {
-            refused("there is no usable authority to trust; give the servers' root certificate")
-        })?;
-        let options = options.require_tls(true).tls_client_config((*config).clone());
+        let config = self.config()?;
+        let options = options.require_tls(true);
+        let options = match &self.roots {
+            Some(roots) if !rustls_native_certs::load_native_certs().errors.is_empty() => {
+                self.leave_to_client(options, roots)
+            }
+            _ => options.tls_client_config(config),
+        };
         Ok(if self.is_first { options.tls_first() } else { options })
+    }
+
+    /// The client's own settings would panic in a program that has two providers of algorithms.
+    fn config(&self) -> Result<ClientConfig, StreamRefusal> {
+        let config = self.certificates().map_err(StreamRefusal::Tls)?.client();
+        let config = config.map_err(|error| refused(error.to_string()))?;
+        config.as_deref().cloned().ok_or_else(|| {
+            refused("there is no usable authority to trust; give the servers' root certificate")
+        })
+    }
+
+    /// Has the client read the files. With settings of ours, it would read the system's store, too, and fail there.
+    fn leave_to_client(&self, options: ConnectOptions, roots: &Path) -> ConnectOptions {
+        // That fails if the program has a default, which serves as well.
+        provider().install_default().ok();
+        let options = options.add_root_certificates(roots.into());
+        match self.identity.clone() {
+            Some((chain, key)) => options.add_client_certificate(chain, key),
+            None => options,
+        }
     }
 
     fn certificates(&self) -> Result<Certificates, String> {
@@ -62,6 +87,12 @@ impl Tls {
         }
         Ok(certificates)
     }
+}
+
+fn trusting_none() -> ClientConfig {
+    let builder = ClientConfig::builder_with_provider(provider().into());
+    let builder = builder.with_safe_default_protocol_versions().expect("the provider has them");
+    builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth()
 }
 
 fn refused(cause: impl Into<String>) -> StreamRefusal {
@@ -100,6 +131,9 @@ pub(super) fn refusal_in(error: &ConnectError) -> Option<StreamRefusal> {
              --tls-first), or set its `handshake_first`",
         )),
         Some(cause) => Some(refused(format!("{}{}", explain_failure(cause), setting_for(cause)))),
+        None if source.to_string().contains("platform certs") => Some(refused(format!(
+            "{source}; mend the system's store, or name the servers' authority (`root_certificate`, --root-certificate)"
+        ))),
         // A server that ends in the middle of a handshake has refused nothing.
         None if error.kind() != ConnectErrorKind::Tls || source.is::<io::Error>() => None,
         None if source.to_string().contains("does not offer it") => Some(refused(

@@ -63,7 +63,7 @@ impl<'a> Build<'a> {
         let mut command = Command::new(self.programs.join(program));
         command.args(args.split(' ')).current_dir(self.home).env("HOME", self.home);
         command.env_remove("XDG_STATE_HOME").env_remove("MAINSPRING_SECRET");
-        command.env_remove("MAINSPRING_TOKEN");
+        command.env_remove("MAINSPRING_TOKEN").env("MAINSPRING_TRUST_SYNC", "1");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
 
         let mut child = command.spawn()?;
