@@ -47,11 +47,16 @@ impl Senders {
         own.send(value()).unwrap();
         shared.try_send(value()).unwrap();
         own.send_timeout(value(), Duration::ZERO).unwrap();
-        assert!(poll_once(shared.send_async(value())) && poll_once(own.send_async(value())));
+        assert!(is_prompt(shared.send_async(value())) && is_prompt(own.send_async(value())));
         shared.send_batch([value(), value()]).unwrap();
         own.send_batch([value(), value()]).unwrap();
         own.reserve().unwrap().send(value()).unwrap();
     }
+}
+
+/// Whether a future is ready at once, or after the yield that its thread's budget asks for now and then.
+fn is_prompt(mut future: impl Future + Unpin) -> bool {
+    poll_once(&mut future) || poll_once(&mut future)
 }
 
 /// Runs work on a new thread. Ends the process if that is stopped: the threads cannot be joined then.
