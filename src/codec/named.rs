@@ -207,11 +207,15 @@ impl<T: Message> Codec<T> for Json {
         tokenize(message, &mut |_| {})?;
         let start = out.len();
         serde_json::to_writer(&mut *out, message)?;
-        Ok(check("JSON", message, &|survey| {
+        let checked = check("JSON", message, &|survey| {
             let mut reader = serde_json::Deserializer::from_slice(&out[start..]);
             let copy = observed::read(&mut reader, survey).map_err(Error::new)?;
             reader.end().map(|()| copy).map_err(Error::new)
-        })?)
+        });
+        // JSON writes each of these as null, which the reason may name.
+        let has_null = || out[start..].windows(4).any(|it| it == b"null");
+        let hint = || if has_null() { " (as with NaN, an infinity or `Some(None)`)" } else { "" };
+        Ok(checked.map_err(|error| Error::new(format_args!("{error}{}", hint())))?)
     }
 
     fn decode(&self, bytes: &[u8]) -> Result<T, AnyError> {

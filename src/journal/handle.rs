@@ -87,7 +87,8 @@ impl<T> Journal<T> {
     ///
     /// # Errors
     ///
-    /// Those of [`wait_for`](Self::wait_for), for the first number of the range that fails.
+    /// Those of [`wait_for`](Self::wait_for), for the first number of the range that fails. That error reports all
+    /// refusals of the range. To find the next one, wait again from the number after it.
     pub fn wait_for_range(&self, seqs: RangeInclusive<Seq>) -> Result<Seq> {
         block_on(self.reached_range(seqs))
     }
@@ -226,8 +227,8 @@ impl<T> Journal<T> {
 
     /// Deletes the segments whose records all have numbers up to `up_to`, and the snapshots below that number.
     ///
-    /// Returns the number up to which it has pruned. That is lower if a reader from [`read_after`](Self::read_after)
-    /// has not come so far; a warning then names the reader. Any other reader that still needs a deleted segment gets
+    /// Returns `up_to`, or the position of a slower reader from [`read_after`](Self::read_after): the call stops there,
+    /// and a warning names the reader. Any other reader that still needs a deleted segment gets
     /// [`Pruned`](Error::Pruned). The last segment stays. A shape is deleted with its last segment.
     ///
     /// A plain log has no snapshot to prune up to. If no program replays it from its beginning, move its oldest

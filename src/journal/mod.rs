@@ -18,12 +18,13 @@
 //!
 #![cfg_attr(doc, doc = links!(
     AsyncReader::progress, AsyncReader::recovered, AsyncReader::recv_by, Builder::input, Builder::last,
-    Builder::on_thread_start, Builder::save, Error, Error::OtherSchema, Error::OtherType,
-    Journal::close, Journal::close_async, Journal::ended, Journal::failure, Journal::last, Journal::prune,
-    Journal::prune_async, Journal::reached, Journal::read_after, Journal::save, Journal::save_async, Journal::stats,
-    Journal::wait_for, Journal::wait_for_range, Json, Json::skipping, Postcard, RECORD_BYTES_MAX, Raw, Reader::into_async, Reader::limit_backlog, Reader::name,
-    Reader::open, Reader::open_at, Reader::recv, Reader::recv_by, Reader::retire, Reader::try_recv, Record::Gap,
-    Record::Tick, Shape::to_json, Stats, Timers, check, copy, cut, latest_snapshot, prune, seq_before, snapshot_at,
+    Builder::on_thread_start, Builder::save, Error, Error::OtherSchema, Error::OtherType, Journal::close,
+    Journal::close_async, Journal::ended, Journal::failure, Journal::last, Journal::prune, Journal::prune_async,
+    Journal::reached, Journal::read_after, Journal::save, Journal::save_async, Journal::stats, Journal::wait_for,
+    Journal::wait_for_range, Json, Json::skipping, Postcard, RECORD_BYTES_MAX, Raw, Reader::into_async,
+    Reader::limit_backlog, Reader::name, Reader::open, Reader::open_at, Reader::recv, Reader::recv_by, Reader::retire,
+    Reader::try_recv, Record::Gap, Record::Tick, Shape::to_json, Stats, Timers, check, copy, cut, latest_snapshot,
+    prune, seq_before, snapshot_at,
 ))]
 #![cfg_attr(doc, doc = include_str!("../../docs/journal.md"))]
 

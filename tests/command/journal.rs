@@ -95,7 +95,8 @@ fn lines_come_back_byte_for_byte_and_a_second_append_goes_on() {
 #[test]
 fn cat_shows_the_records_of_any_journal_and_append_refuses_it() {
     fn record(folder: &Path, codec: impl Codec<(u8, String)>) {
-        let builder = Journal::open(folder, "pairs/1", codec).unwrap();
+        let mut builder = Journal::open(folder, "pairs/1", codec).unwrap();
+        builder.save(builder.last(), b"").unwrap();
         let engine = Engine::builder().capacity(1).start_after(builder.last()).build().unwrap();
         let group = engine.group();
         let (member, mut sender) = (group.subscribe_skipping(), group.broadcaster());
@@ -310,7 +311,7 @@ fn a_line_that_is_too_long_for_a_record_or_a_file_ends_append_with_the_count_of_
     let Output { status, stderr, .. } = limited.finish();
     let said = String::from_utf8(stderr).unwrap();
     assert!(status.code() == Some(1) && said.contains("limit on the size of files"), "{said}");
-    assert!(said.ends_with("lines that are on the disk: 0\n"), "{said}");
+    assert!(said.ends_with("lines that are on the disk: at least 0\n"), "{said}");
 
     run(folder.path(), "append", b"second\n", 0);
     assert_eq!(run(folder.path(), "cat", b"", 0).0, b"first\nsecond\n");

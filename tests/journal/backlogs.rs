@@ -307,7 +307,12 @@ fn only_a_named_reader_that_is_dropped_before_the_end_is_counted() {
     let running = Running::on(&closed_journal(1));
     let reader = |name: &str| running.journal.read_after(Seq::ZERO).unwrap().name(name);
     drop((reader("ledger"), reader("ledger").into_async(), running.journal.read_after(Seq::ZERO)));
-    reader("retired").retire();
+    let retired = reader("retired");
+    #[cfg(feature = "openmetrics")]
+    assert!(
+        running.journal.stats().to_open_metrics().contains("dropped_total{name=\"retired\"} 0\n")
+    );
+    retired.retire();
     reader("retired").into_async().unwrap().retire();
     let (mut ending, mut task) = (reader("ended"), reader("ended").into_async().unwrap());
     running.journal.close().unwrap();

@@ -115,7 +115,7 @@ fn the_shapes_of_version_1_admit_their_type_and_refuse_others() {
     assert_eq!(messages_of(&entries), [&orders()[..], &[Order::Cancel(8)]].concat());
 }
 
-/// Each of the two folders has a record of another schema, and no snapshot. One message has a type that no shape covers.
+/// Each folder has a record of another schema, and no snapshot. No shape can cover both of its `Tagged`.
 #[test]
 fn a_journal_with_partial_shapes_or_none_opens_under_its_last_schema_and_learns_the_rest() {
     for released in ["version_1_partial_shapes", "version_1_aborting"] {

@@ -277,3 +277,10 @@ fn a_rollback_with_json_is_refused_too() {
     let refused = disk.folder().open::<First>(SCHEMA, Json).unwrap().start(&engine).unwrap_err();
     assert!(refused.to_string().contains("unknown variant `Charge`"), "{refused}");
 }
+
+#[test]
+fn a_text_that_the_type_has_come_to_refuse_keeps_it_from_starting() {
+    let disk = Simulated::default();
+    run(&disk, SCHEMA, &["ACME".to_owned(), "2027-01-06".to_owned()]).unwrap();
+    assert_fails!(run::<Symbol>(&disk, SCHEMA, &[]), Error::Codec { seq, .. } if seq.get() == 2);
+}

@@ -109,10 +109,12 @@ pub(crate) fn compare(stored: &Layout, reading: &Layout) -> Result<Comparison, S
                 visit(was[0].content, is[0].content, site);
             }
             (Type::Struct(fields), _) if is_wrapper(fields, stored, new) => {
+                found.adds |= !is_newtype(fields);
                 visit(fields[0].content, new_index, site);
                 continue;
             }
             (_, Type::Struct(fields)) if is_wrapper(fields, reading, old) => {
+                found.adds |= !is_newtype(fields);
                 visit(old_index, fields[0].content, site);
                 continue;
             }

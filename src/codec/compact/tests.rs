@@ -7,7 +7,6 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::{Description, Findings, Layout, compare};
-use crate::codec::named::{Codec, Postcard};
 
 /// Returns why one type would misread the records of another.
 fn layout_conflict(stored: &str, reading: &str) -> Option<String> {
@@ -23,8 +22,7 @@ fn text_of(layout: &Layout) -> String {
 fn learn<T: crate::codec::message::Message>(messages: &[T]) -> Description {
     let mut description = Description::unknown();
     for message in messages {
-        let (mut bytes, mut findings) = (Vec::new(), Findings::default());
-        Postcard.encode(message, &mut bytes).unwrap();
+        let (bytes, mut findings) = (postcard::to_stdvec(message).unwrap(), Findings::default());
         let copy: T = description.read(&bytes, &mut findings).unwrap();
         assert_eq!((postcard::to_stdvec(&copy).unwrap(), findings.has_varied), (bytes, false));
     }

@@ -129,7 +129,7 @@ pub enum Error {
         /// The error of the codec.
         source: Arc<dyn error::Error + Send + Sync>,
     },
-    /// An encoded message has more than [`RECORD_BYTES_MAX`] bytes, or exceeds the process's limit on the size of files.
+    /// An encoded message has more than [`RECORD_BYTES_MAX`] bytes, or more than the process may write to one file.
     TooLarge {
         /// The number of the message.
         seq: Seq,
@@ -278,8 +278,8 @@ impl fmt::Display for Error {
             }
             Self::OtherSchema { expected, found, after } => write!(
                 f,
-                "the records after number {after} have the schema {found}, not {expected}; a new schema begins \
-                 behind a snapshot at the last record of the old one"
+                "the records after number {after} have the schema {found}, not {expected}; before a new \
+                 schema starts, save a snapshot at the last record, with the old program or `Builder::save`"
             ),
             Self::Name { name } => {
                 write!(f, "the name of a schema or codec needs 1 to 255 bytes: {name:?}")
@@ -297,7 +297,7 @@ impl fmt::Display for Error {
             Self::Order { seq, last } => write!(
                 f,
                 "the engine has assigned number {seq}, and the journal is at {last}: start the journal first, or \
-                 build the engine with `start_after(journal.last())`"
+                 build the engine with `start_after(builder.last())`"
             ),
             Self::Codec { seq, source } => write!(f, "the codec refuses message {seq}: {source}"),
             Self::TooLarge { seq, bytes } if *bytes <= RECORD_BYTES_MAX => write!(
@@ -330,8 +330,8 @@ impl fmt::Display for Error {
             ),
             Self::OtherType { schema, change } => write!(
                 f,
-                "the type of the schema {schema:?} has changed: {change}; undo that, or upgrade to \
-                 a new schema"
+                "the type of the schema {schema:?} has changed: {change}; undo that, or have the \
+                 version that wrote the records save a snapshot, and upgrade to a new schema"
             ),
             Self::DamagedShape { file } => write!(
                 f,

@@ -1,8 +1,10 @@
 //! Tries a writer's type on the stored records, so that it never records behind something that it cannot read.
 //!
 //! A shape begins with the record that has made it grow. So the first record of each shape shows the parts that no
-//! trace reaches. Further records are decoded only in doubt: behind the newest snapshot, where the type lacks a variant
+//! trace reaches. The records after the newest snapshot are all decoded only in doubt: where the type lacks a variant
 //! of the shape, or has not met one of its parts. JSON has no shapes, and is always in doubt.
+//!
+//! No shape tells a date from another text. So the first of these records are decoded in any case.
 
 use super::cursor::Cursor;
 use super::folder::{Folder, Listing, segment_name};
@@ -16,6 +18,9 @@ use crate::journal::error::{Error, Result, damage_apart};
 /// A journal without a snapshot may be a plain log of any size, so only about so much of its JSON is decoded.
 const UNSAVED_BYTES_MAX: u64 = 64 << 20;
 
+/// So many messages after the newest snapshot are decoded without a doubt.
+const SAMPLES: usize = 256;
+
 pub(super) struct Trial<'a, T> {
     pub(super) folder: &'a Folder,
     pub(super) id: Id,
@@ -26,7 +31,7 @@ pub(super) struct Trial<'a, T> {
 }
 
 impl<T: 'static> Trial<'_, T> {
-    /// Fails if the type would misread a record. Otherwise returns why it cannot read one behind the newest snapshot.
+    /// Fails if the type would misread a record. Otherwise returns why it cannot read one after the newest snapshot.
     pub(super) fn run(mut self) -> Result<Option<Error>> {
         let (listing, last) = (self.listing, self.head.last);
         let saved = listing.snapshots.last().copied();
@@ -40,16 +45,19 @@ impl<T: 'static> Trial<'_, T> {
 
         let first = listing.segments.first().copied().unwrap_or_default();
         let shapes = &listing.shapes[listing.shapes_before(first)..];
-        let mut unreadable = None;
+        let (mut unreadable, mut samples_left) = (None, SAMPLES);
         for (index, &after) in shapes.iter().enumerate().filter(|(_, after)| **after < last) {
             let end = shapes.get(index + 1).map_or(last, |next| last.min(*next));
             self.messages.enter_shape(self.folder, self.id, after)?;
             if after >= first && self.messages.is_in_doubt() {
                 self.decode(after, end, |_| false)?;
             }
-            if unreadable.is_none() && self.messages.is_in_doubt() {
+            if unreadable.is_none() && (samples_left > 0 || self.messages.is_in_doubt()) {
                 let unsaved = after.max(first).max(saved.unwrap_or_default());
-                unreadable = self.decode(unsaved, end, MessageType::is_in_doubt)?;
+                unreadable = self.decode(unsaved, end, |messages| {
+                    samples_left = samples_left.saturating_sub(1);
+                    samples_left > 0 || messages.is_in_doubt()
+                })?;
             }
             self.messages.compare()?;
         }
@@ -76,7 +84,7 @@ impl<T: 'static> Trial<'_, T> {
         &mut self,
         after: Seq,
         up_to: Seq,
-        goes_on: fn(&MessageType) -> bool,
+        mut goes_on: impl FnMut(&MessageType) -> bool,
     ) -> Result<Option<Error>> {
         let Self { folder, listing, head, messages, codec, .. } = self;
         let Some(&segment) = listing.segments.iter().rfind(|it| **it <= after && after < up_to)

@@ -143,8 +143,8 @@ impl<T: 'static> Reader<T> {
 
     /// Names the reader in the [statistics](super::ReaderStats) of its journal or mirror.
     ///
-    /// If a named reader is dropped before the end, as by a panic, the statistics [count](super::Stats::dropped_readers)
-    /// that. A reader from [`open`](Self::open) is in no statistics.
+    /// If a named reader is dropped before the end, as by a panic, the statistics
+    /// [count](super::Stats::dropped_readers) that. A reader from [`open`](Self::open) is in no statistics.
     #[must_use]
     pub fn name(self, name: impl Into<Box<str>>) -> Self {
         if let Some(backlog) = &self.backlog {

@@ -96,7 +96,13 @@ impl Stats {
         }
         seconds("journal_snapshot_age_seconds", "Since the newest snapshot.")
             .write(text, self.snapshot_age.map(|age| ("", age.into())))?;
-        let dropped = self.dropped_readers.iter();
+        // An alert on a counter needs its zero.
+        let mut dropped = self.dropped_readers.clone();
+        self.readers
+            .iter()
+            .filter_map(|it| it.name.clone())
+            .for_each(|name| _ = dropped.entry(name).or_default());
+        let dropped = dropped.iter();
         counter("journal_readers_dropped", "Readers that were dropped before the end.").write(
             text,
             dropped

@@ -87,7 +87,7 @@ impl State {
         self.chain.mark(name).map_err(|error| self.fail(error))
     }
 
-    /// Estimates the overhead of the last segment. Each of its messages counts as a mark, as most do in an idle service.
+    /// Estimates the overhead of the last segment. Each message counts as a mark, as most are in an idle service.
     fn count_overhead(&mut self, name: &str) -> Result {
         let Some(of_snapshots) = self.count_snapshot_bytes()? else { return Ok(()) };
         let Chain { link, token, tip, .. } = &mut self.chain;

@@ -2,9 +2,11 @@
 
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
+
+use crate::engine::now;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: usize = 1 << 20;
@@ -55,9 +57,9 @@ fn get(address: &str, path: &str) -> io::Result<Vec<u8>> {
     // In HTTP/1.0, an answer has no chunks, and ends with the connection.
     socket.write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes())?;
 
-    let began = Instant::now();
+    let began = now();
     let (mut answer, mut buffer) = (Vec::new(), [0; 4096]);
-    while answer.len() < ANSWER_BYTES_MAX && began.elapsed() < TIMEOUT {
+    while answer.len() < ANSWER_BYTES_MAX && now() - began < TIMEOUT {
         match socket.read(&mut buffer) {
             Ok(0) => return Ok(answer),
             Ok(len) => answer.extend_from_slice(&buffer[..len]),

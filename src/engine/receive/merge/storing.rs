@@ -8,22 +8,9 @@ use std::sync::Weak;
 use super::Merge;
 use crate::engine::clock::Seq;
 use crate::engine::driver::LossListener;
-use crate::engine::handle::Engine;
 use crate::engine::receive::Receiver;
 use crate::engine::receive::forms::Reader;
 use crate::engine::receive::progress::Outcome;
-
-impl Engine {
-    /// Moves the clock to `seq`, if the engine has assigned no number yet.
-    pub(crate) fn start_after_if_unused(&self, seq: Seq) {
-        self.shard.start_after_if_unused(seq);
-    }
-
-    /// Has each wait for a progress call `listener` if it fails for a lost message.
-    pub(crate) fn listen_to_losses(&self, listener: Weak<LossListener>) {
-        self.shard.engine.stores.listen(listener);
-    }
-}
 
 impl<T: Send + 'static> Receiver<T> {
     /// Has each wait for a progress of this receiver's engine call `listener` if it fails for a lost message.

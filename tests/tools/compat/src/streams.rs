@@ -5,8 +5,35 @@ use std::fs;
 use crate::process::{Build, Outcome, expect};
 use crate::trials::Trial;
 
-pub(crate) const ALL: [(&str, Trial); 1] =
-    [("mirrors follow saves and prunes, and a standby takes over", mirrors_and_a_standby)];
+pub(crate) const ALL: [(&str, Trial); 2] = [
+    ("mirrors follow saves and prunes, and a standby takes over", mirrors_and_a_standby),
+    ("a standby follows a shape that grows, and takes over", a_shape_that_grows),
+];
+
+fn a_shape_that_grows(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let server = from.start(&std::env::var("NATS_SERVER")?, "-a 127.0.0.1 -p -1 -js -sd server")?;
+    let url = format!("nats://{}/trades", server.read_note("client connections on ")?);
+    from.command(&format!("journal create {url} writer --replicas 1"))?.succeed()?;
+    let mut writer = from.typed(&format!("trades {url} writer"))?;
+    writer.write_line("7")?;
+    writer.expect_lines(&["standing by", "stored 1"])?;
+
+    let mut standby = to.typed(&format!("trades {url} standby"))?;
+    standby.expect_lines(&["standing by", "read 7"])?;
+    writer.write_line("-7")?;
+    standby.expect_lines(&["read -7"])?;
+    expect(writer.end()?.0, Some(0))?;
+    standby.write_line("-8")?;
+    standby.expect_lines(&["stored 3"])?;
+
+    from.typed(&format!("trades {url} writer"))?.expect_lines(&[
+        "standing by",
+        "read 7",
+        "read -7",
+        "read -8",
+    ])?;
+    to.command("journal check standby")?.succeed().map(drop)
+}
 
 fn mirrors_and_a_standby(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     let server = from.start(&std::env::var("NATS_SERVER")?, "-a 127.0.0.1 -p -1 -js -sd server")?;
