@@ -88,7 +88,8 @@ impl From<HandledError> for HandledTimeoutError {
 
 impl_error! {
     HandledError {
-        Self::Ended { handled } => format_args!("not handled: the receiver has lost the message, or has ended at {handled}"),
+        Self::Ended { handled } =>
+            format_args!("not handled: the receiver has lost the message, or has ended at {handled}"),
         Self::Closed => "not handled: the engine is closed",
     }
     HandledTimeoutError {

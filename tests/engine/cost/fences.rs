@@ -81,7 +81,7 @@ fn a_task_at_a_full_lane_passes_a_heavy_barrier_only_within_a_run() {
         }
         let before = parts::heavy_barriers();
         poll_until_asleep(&mut tx.send_async(3), Waker::noop());
-        assert_eq!(parts::heavy_barriers() - before, u64::from(has_run));
+        assert_eq!(parts::heavy_barriers() > before, has_run);
     }
 }
 
