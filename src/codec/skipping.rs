@@ -4,14 +4,20 @@
 //! by the result. A field is known if the decoded message writes it again. Otherwise it is known if another value in
 //! its place changes the message, as with an alias or with `skip_serializing_if`.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::iter::repeat;
 
-use serde_json::{Map, Value, json};
+use serde_json::value::RawValue;
 
 use super::message::Message;
 use super::named::{AnyError, Codec, JSON, Json};
 use super::observed;
 use super::survey::Survey;
+
+/// `serde_json` reads no deeper, though it skips values of any depth.
+const LEVELS_MAX: usize = 128;
+
+type Names = VecDeque<String>;
 
 /// [`Json`] for a journal whose records have fields that the program no longer needs.
 ///
@@ -71,8 +77,8 @@ impl<T: Message> Codec<T> for SkippingJson {
 }
 
 /// Returns what stands for the message of a record: its bytes, sorted, since a hash map has no order.
-fn outcome_of<T: Message>(record: &Value) -> Option<Vec<u8>> {
-    let message: T = serde_json::from_slice(&serde_json::to_vec(record).ok()?).ok()?;
+fn outcome_of<T: Message>(record: &[u8]) -> Option<Vec<u8>> {
+    let message: T = serde_json::from_slice(record).ok()?;
     let mut bytes = serde_json::to_vec(&message).unwrap_or_default();
     bytes.sort_unstable();
     Some(bytes)
@@ -82,104 +88,123 @@ fn refuse_unknown_field(
     stored: &[u8],
     written: &[u8],
     skipped: &HashSet<String>,
-    outcome_of: fn(&Value) -> Option<Vec<u8>>,
+    outcome_of: fn(&[u8]) -> Option<Vec<u8>>,
 ) -> Result<(), AnyError> {
-    let record: Value = serde_json::from_slice(stored)?;
-    let written = serde_json::from_slice(written).unwrap_or_default();
-    let mut search =
-        Search { record: &record, skipped, outcome_of, path: Vec::new(), read: HashSet::new() };
-    if !search.finds_unknown(&record, &written) {
-        return Ok(());
-    }
-    let names = Vec::from_iter(search.path.iter().filter_map(Step::name));
+    let (record, written) = (str::from_utf8(stored)?, str::from_utf8(written)?);
+    let mut search = Search { record, skipped, outcome_of, read: HashSet::new() };
+    let Some(names) = search.find_unknown(record.trim_start(), written, 0) else { return Ok(()) };
     Err(format!(
         "the type neither reads nor writes the field {:?}; if that was renamed, give it an `alias`, and if it is \
          no longer needed, name it in `Json.skipping`",
-        format!("{:.200}", names.join("."))
+        format!("{:.200}", Vec::from(names).join("."))
     )
     .into())
 }
 
-#[derive(Clone, Copy)]
-enum Step<'a> {
-    Field(&'a str),
-    Element(usize),
+/// The fields of an object, with the texts of their values.
+type Fields<'a> = BTreeMap<String, &'a str>;
+
+/// Other values have no fields.
+fn fields_of(value: &str) -> Fields<'_> {
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(value).unwrap_or_default();
+    fields.into_iter().map(|(name, value)| (name, value.get())).collect()
 }
 
-impl<'a> Step<'a> {
-    fn name(&self) -> Option<&'a str> {
-        if let Self::Field(name) = self { Some(name) } else { None }
-    }
+/// Other values than an array have no elements.
+fn elements_of(value: &str) -> impl Iterator<Item = &str> {
+    let elements: Vec<&RawValue> = serde_json::from_str(value).unwrap_or_default();
+    elements.into_iter().map(RawValue::get)
+}
+
+/// Returns the fields that `others` lacks.
+fn without<'a>(fields: &Fields<'a>, others: &Fields<'_>) -> Fields<'a> {
+    let mut fields = fields.clone();
+    fields.retain(|name, _| !others.contains_key(name));
+    fields
+}
+
+/// What a trial has shown holds for each field with the same traits, so that a long array needs few trials.
+#[derive(PartialEq, Eq, Hash)]
+struct Traits<'a> {
+    depth: usize,
+    name: String,
+    /// The names beside it that are written, and not stored.
+    new_names: Vec<String>,
+    /// A scalar value that is not written under one of those.
+    unwritten: Option<&'a str>,
 }
 
 struct Search<'a> {
-    record: &'a Value,
+    record: &'a str,
     skipped: &'a HashSet<String>,
-    outcome_of: fn(&Value) -> Option<Vec<u8>>,
-    /// Where the search is, or where it has found an unknown field.
-    path: Vec<Step<'a>>,
-    /// The fields that the type is known to read: each with its depth, and the names beside it.
-    read: HashSet<(usize, &'a str, Vec<&'a String>)>,
+    outcome_of: fn(&[u8]) -> Option<Vec<u8>>,
+    /// The fields that the type is known to read.
+    read: HashSet<Traits<'a>>,
 }
 
 impl<'a> Search<'a> {
-    /// Compares a part of the record with what the message writes there.
-    fn finds_unknown(&mut self, stored: &'a Value, written: &Value) -> bool {
-        match stored {
-            _ if stored == written => false,
-            Value::Array(elements) => elements.iter().enumerate().any(|(index, element)| {
-                self.descend(Step::Element(index), |it| it.finds_unknown(element, &written[index]))
-            }),
-            Value::Object(fields) => fields.keys().any(|name| {
-                self.descend(Step::Field(name), |it| it.finds_at_field(fields, name, written))
-            }),
-            _ => false,
+    /// Compares a part of the record with what the message writes there. Returns the names that lead to the field.
+    fn find_unknown(&mut self, stored: &'a str, written: &str, depth: usize) -> Option<Names> {
+        match stored.as_bytes().first() {
+            _ if stored == written || depth == LEVELS_MAX => None,
+            Some(b'[') => elements_of(stored)
+                .zip(elements_of(written).chain(repeat("")))
+                .find_map(|(stored, written)| self.find_unknown(stored, written, depth + 1)),
+            Some(b'{') => self.find_in_object(&fields_of(stored), &fields_of(written), depth + 1),
+            _ => None,
         }
     }
 
-    fn descend(&mut self, step: Step<'a>, finds: impl FnOnce(&mut Self) -> bool) -> bool {
-        self.path.push(step);
-        let has_found = finds(self);
-        if !has_found {
-            self.path.pop();
-        }
-        has_found
-    }
-
-    fn finds_at_field(
+    fn find_in_object(
         &mut self,
-        fields: &'a Map<String, Value>,
-        name: &'a str,
-        written: &Value,
-    ) -> bool {
-        let value = &fields[name];
-        if let Some(counterpart) = written.get(name) {
-            return self.finds_unknown(value, counterpart);
-        }
-        let field = (self.path.len(), name, fields.keys().collect());
-        if !self.read.contains(&field) && !self.is_read() {
-            return !self.skipped.contains(name);
-        }
-        self.read.insert(field);
-
-        // An alias is written under another name. Without a counterpart, each field within gets its own trial.
-        let others = written.as_object().into_iter().flatten();
-        let others = others.filter(|(name, _)| !fields.contains_key(*name)).map(|(_, it)| it);
-        let counterpart =
-            others.max_by_key(|it| (*it == value, it.is_object() == value.is_object()));
-        self.finds_unknown(value, counterpart.unwrap_or(&Value::Null))
+        stored: &Fields<'a>,
+        written: &Fields<'_>,
+        depth: usize,
+    ) -> Option<Names> {
+        let (mut missing, new) = (without(stored, written), without(written, stored));
+        missing.retain(|name, _| !self.skipped.contains(name));
+        stored.iter().find_map(|(name, &value)| {
+            let mut names = if let Some(counterpart) = written.get(name) {
+                self.find_unknown(value, counterpart, depth)?
+            } else if self.skipped.contains(name) {
+                return None;
+            } else {
+                // An alias is written under another name.
+                let count_in =
+                    |fields: &Fields<'_>| fields.values().filter(|it| **it == value).count();
+                let is_written = count_in(&new) >= count_in(&missing);
+                let traits = Traits {
+                    depth,
+                    name: name.clone(),
+                    new_names: new.keys().cloned().collect(),
+                    unwritten: (!is_written && !value.starts_with(['[', '{'])).then_some(value),
+                };
+                if self.read.contains(&traits) || self.is_read(value) {
+                    self.read.insert(traits);
+                    // Without a sure counterpart, each field within gets its own trial.
+                    let sole = new.values().next().filter(|_| new.len() == 1 && missing.len() == 1);
+                    let counterpart = if is_written { value } else { sole.copied().unwrap_or("") };
+                    self.find_unknown(value, counterpart, depth)?
+                } else {
+                    Names::new()
+                }
+            };
+            names.push_front(name.clone());
+            Some(names)
+        })
     }
 
-    /// Whether the message depends on the value at the path. No type takes both of the other values for the same.
-    fn is_read(&self) -> bool {
-        let original = (self.outcome_of)(self.record);
-        [json!(true), json!("\0")].into_iter().any(|other| {
-            let mut record = self.record.clone();
-            *self.path.iter().fold(&mut record, |value, step| match *step {
-                Step::Field(name) => &mut value[name],
-                Step::Element(index) => &mut value[index],
-            }) = other;
-            (self.outcome_of)(&record) != original
-        })
+    /// Whether the message depends on this part of the record. No type takes both of the other values for the same.
+    fn is_read(&self, value: &'a str) -> bool {
+        let start = value.as_ptr().addr() - self.record.as_ptr().addr();
+        let (before, after) = (&self.record[..start], &self.record[start + value.len()..]);
+        let outcome_with = |value| (self.outcome_of)([before, value, after].concat().as_bytes());
+        let original = outcome_with(value);
+        // A default such as the current time changes each outcome. Then only a refusal tells.
+        let is_steady = || (0..3).all(|_| outcome_with(value) == original);
+        ["true", r#""\u0000""#]
+            .into_iter()
+            .map(outcome_with)
+            .any(|outcome| outcome.is_none() || outcome != original && is_steady())
     }
 }

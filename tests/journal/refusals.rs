@@ -2,6 +2,8 @@
 //! that its type would drop.
 
 use std::collections::{BTreeMap, HashSet};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::SystemTime;
 
 use mainspring::journal::{Codec, Error, Journal, Json, Message, Raw, Record};
 use mainspring::{Engine, Receiver, Sender, Seq};
@@ -180,4 +182,95 @@ fn a_reader_of_json_names_a_field_that_its_type_neither_reads_nor_writes() {
     }
     assert!(refusal_of::<Order>(Json, &json!({"size": 5, "price": 100})).is_some());
     assert_eq!(refusal_of::<Tagged>(Json, &json!({"type": "Tagged", "size": 5})), None);
+}
+
+/// Returns the field that a reader names.
+fn unknown_field<T: Message>(record: &str) -> Option<String> {
+    let refusal = Codec::<T>::decode(&Json.skipping(["note"]), record.as_bytes()).err()?;
+    Some(refusal.to_string().split('"').nth(1).unwrap().into())
+}
+
+#[test]
+fn an_alias_counts_only_where_it_is_read() {
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(tag = "side")]
+    enum Sided {
+        Buy {
+            #[serde(alias = "limit")]
+            price: Option<u32>,
+        },
+        Sell {
+            price: Option<u32>,
+        },
+    }
+
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Pair {
+        #[serde(alias = "a")]
+        first: Renamed,
+        #[serde(alias = "b")]
+        second: BTreeMap<String, u32>,
+    }
+
+    let sides = r#"[{"side":"Buy","limit":5},{"side":"Sell","limit":5}]"#;
+    assert_eq!(unknown_field::<Vec<Sided>>(sides).unwrap(), "limit");
+    assert_eq!(unknown_field::<Pair>(r#"{"a":{"limit":7},"b":{"limit":7}}"#).unwrap(), "a.limit");
+    assert_eq!(unknown_field::<Pair>(r#"{"a":{"price":7},"b":{"limit":7}}"#), None);
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Renamed {
+    price: Option<u32>,
+}
+
+#[test]
+fn neither_a_default_that_varies_nor_a_large_number_misleads_a_reader() {
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Payment {
+        #[serde(alias = "wei")]
+        amount: u128,
+        #[serde(default = "SystemTime::now")]
+        seen: SystemTime,
+    }
+
+    assert_eq!(unknown_field::<Payment>(r#"{"wei":20000000000000000000,"note":1}"#), None);
+    assert_eq!(unknown_field::<Payment>(r#"{"amount":2,"limit":7}"#).unwrap(), "limit");
+}
+
+#[test]
+fn a_long_record_with_old_fields_is_decoded_only_a_few_times() {
+    static DECODED: AtomicUsize = AtomicUsize::new(0);
+
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(from = "BTreeMap<u32, Order>")]
+    struct Book(BTreeMap<u32, Order>);
+
+    impl From<BTreeMap<u32, Order>> for Book {
+        fn from(orders: BTreeMap<u32, Order>) -> Self {
+            DECODED.fetch_add(1, Relaxed);
+            Self(orders)
+        }
+    }
+
+    let orders = (0..1000).map(|id| (id, json!({"qty": id, "limit": null, "note": id})));
+    let record = serde_json::to_string(&BTreeMap::from_iter(orders)).unwrap();
+    assert_eq!(unknown_field::<Book>(&record), None);
+    assert!(DECODED.load(Relaxed) < 20, "{DECODED:?}");
+}
+
+#[test]
+fn the_progress_of_a_reader_apart_from_the_writer_fails_for_a_refused_message() {
+    let (disk, engine) = (Simulated::default(), Engine::new());
+    let (mut sender, input) = engine.channel();
+    let builder = disk.folder().open(SCHEMA, Json).unwrap();
+    let journal = builder.input(input, |it| it).start(&engine).unwrap();
+    let [bad, good, last] = send_all(&mut sender, [f64::NAN, 2.0, 3.0]);
+    journal.wait_for(last).unwrap();
+
+    let reader = disk.folder().reader::<f64>(SCHEMA, Json, Seq::ZERO).unwrap();
+    let mut entries = reader.into_async().unwrap();
+    let applied = entries.progress();
+    (0..3).for_each(|_| _ = smol::block_on(entries.recv()).unwrap());
+    applied.wait_handled_timeout(good, LONG).unwrap();
+    assert!(applied.wait_handled(bad).is_err());
 }

@@ -284,3 +284,67 @@ fn a_text_that_the_type_has_come_to_refuse_keeps_it_from_starting() {
     run(&disk, SCHEMA, &["ACME".to_owned(), "2027-01-06".to_owned()]).unwrap();
     assert_fails!(run::<Symbol>(&disk, SCHEMA, &[]), Error::Codec { seq, .. } if seq.get() == 2);
 }
+
+/// Runs a program with a segment for each message, and prunes all but the last. Returns what each wait has said.
+fn run_and_prune<T: Message>(disk: &Simulated, messages: &[T]) -> Vec<Result<Seq, Error>> {
+    let builder = disk.folder().open(SCHEMA, Postcard).unwrap().segment_bytes(1);
+    let engine = Engine::new();
+    let (mut sender, input) = engine.channel::<T>();
+    let journal = builder.input(input, |it| it).start(&engine).unwrap();
+    let store = |it: &T| journal.wait_for(sender.send_stamped(it.clone()).unwrap());
+    let waits = messages.iter().map(store).collect();
+    let last = journal.close().unwrap();
+    journal.save(last, b"").and_then(|()| journal.prune(last)).unwrap();
+    waits
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+enum Partly<A, B> {
+    Plain(A),
+    Hidden(Symbol, B),
+}
+
+fn hidden<A, B>(value: B) -> Partly<A, B> {
+    Partly::Hidden(Symbol("ACME".into()), value)
+}
+
+#[test]
+fn a_message_that_contradicts_only_pruned_records_fails_alone() {
+    let disk = Simulated::default();
+    run_and_prune(&disk, &[hidden(7_u64), Partly::Plain(()), Partly::Plain(())]);
+    let waits = run_and_prune(&disk, &[hidden(7_i64), hidden(8), Partly::Plain(())]);
+    let refused = |wait: &Result<_, _>| matches!(wait, Err(Error::OtherType { .. }));
+    assert!(waits[..2].iter().all(refused) && waits[2].is_ok(), "{waits:?}");
+    run_and_prune(&disk, &[hidden::<(), _>(9_u64)]).remove(0).unwrap();
+}
+
+#[test]
+fn an_enum_at_two_places_can_become_two_enums() {
+    let (disk, plain) = (Simulated::default(), Partly::Plain(First::Withdraw(1)));
+    run_and_prune(&disk, &[hidden(Some(First::Withdraw(1))), plain.clone(), plain]);
+    let messages = [Partly::Plain(Grown::Charge(1)), hidden(Some(GrownOtherwise::Charge(-1)))];
+    run_and_prune(&disk, &messages).into_iter().for_each(|wait| _ = wait.unwrap());
+}
+
+#[test]
+fn a_rollback_is_refused_for_a_record_without_a_shape() {
+    let disk = Simulated::default();
+    run(&disk, SCHEMA, &[Grown::Charge(1)]).unwrap();
+    disk.put(&disk.names(".shape")[0], None);
+    assert_fails!(run(&disk, SCHEMA, &[First::Withdraw(2)]), Error::Codec { seq, .. } if seq.get() == 1);
+    run(&disk, SCHEMA, &[Grown::Withdraw(2)]).unwrap();
+}
+
+#[test]
+fn a_tuple_without_an_end_fails_alone() {
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Endless(#[serde(deserialize_with = "endless")] Tagged);
+
+    fn endless<'de, D: Deserializer<'de>>(from: D) -> Result<Tagged, D::Error> {
+        from.deserialize_tuple(usize::MAX, Tagged(0, 0))
+    }
+
+    let messages = [hidden(Endless(Tagged(0, 1))), Partly::Plain(())];
+    let waits = run_and_prune(&Simulated::default(), &messages);
+    assert!(matches!(waits[..], [Err(Error::Codec { .. }), Ok(_)]), "{waits:?}");
+}

@@ -155,6 +155,21 @@ fn the_recovery_waits_for_the_tick_of_a_deadline_that_has_passed() {
 }
 
 #[test]
+fn the_recovery_waits_for_no_deadline_that_a_later_record_has_put_off() {
+    let disk = closed_journal(1);
+    let mut running = Running::on(&disk);
+    let mut entries = entries_after(&running, 0);
+    let recovered = entries.recovered();
+    running.store_all([1]);
+    disk.state().nanos += LONG.as_nanos() as u64;
+
+    smol::block_on(entries.recv()).unwrap();
+    smol::block_on(entries.recv_by(Some(UNIX_EPOCH + LONG / 2))).unwrap();
+    assert!(entries.recv_by(Some(UNIX_EPOCH + LONG * 2)).now_or_never().is_none());
+    assert_eq!(recovered.now_or_never().unwrap().unwrap().get(), 2);
+}
+
+#[test]
 fn the_thread_of_a_task_reads_only_some_large_records_ahead() {
     /// Counts the records that were decoded, and are not dropped.
     struct Counting(Arc<()>, mpsc::Sender<usize>);

@@ -19,7 +19,8 @@ pub(crate) struct Comparison {
     pub(crate) adds: bool,
     /// By each unknown type of the reader: the stored type that stands there.
     unknown: BTreeMap<usize, usize>,
-    /// By each stored type: a type of the reader with the same form.
+    /// By each stored type: a type of the reader with the same form. Empty if an enum has changed, since two places
+    /// with one stored type may then have different ones.
     counterparts: HashMap<usize, usize>,
     /// By the places that an enum of the reader lacks: the words for the stored variant.
     lacked: HashMap<Place, String>,
@@ -82,7 +83,7 @@ pub(crate) fn compare(stored: &Layout, reading: &Layout) -> Result<Comparison, S
     let mut found = Comparison::default();
     let mut pairs = VecDeque::from([(stored.root, reading.root, Site::default())]);
     let mut seen = HashSet::new();
-    let mut steps = 0;
+    let (mut steps, mut has_other_variants) = (0, false);
     while let Some((old_index, new_index, site)) = pairs.pop_front() {
         let (old, new) = (&stored.types[old_index], &reading.types[new_index]);
         steps += cost(old) + cost(new);
@@ -137,9 +138,10 @@ pub(crate) fn compare(stored: &Layout, reading: &Layout) -> Result<Comparison, S
                 }
             }
             (Type::Enum(was) | Type::OpenEnum(was), Type::Enum(is) | Type::OpenEnum(is)) => {
-                found.adds |= compare_members("variant", was, is, &site, visit)?
-                    || was.len() < is.len()
-                    || discriminant(old) != discriminant(new);
+                let is_renamed = compare_members("variant", was, is, &site, visit)?;
+                found.adds |=
+                    is_renamed || was.len() < is.len() || discriminant(old) != discriminant(new);
+                has_other_variants |= is_renamed || was.len() != is.len();
                 for index in is.len()..was.len() {
                     let words = site.member("variant", was, index).conflict("is missing");
                     found.lacked.insert(Place { container: new_index, index }, words);
@@ -159,6 +161,7 @@ pub(crate) fn compare(stored: &Layout, reading: &Layout) -> Result<Comparison, S
         }
         found.counterparts.entry(old_index).or_insert(new_index);
     }
+    found.counterparts.retain(|_, _| !has_other_variants);
     Ok(found)
 }
 

@@ -22,6 +22,9 @@ use crate::codec::error::{Error, Result};
 /// No variant has this name.
 pub(super) const NO_VARIANT: &str = "\0no variant";
 
+/// A type that asks for a longer tuple takes as many elements as it likes, so its length depends on the message.
+const PLACES_MAX: usize = 1 << 20;
+
 /// The layout of a program's own type, as far as it is known.
 #[derive(Clone, Debug, Default)]
 #[expect(unnameable_types, reason = "only the crate's own codecs describe their types")]
@@ -29,6 +32,8 @@ pub struct Description {
     pub(super) layout: Layout,
     /// For each type of the layout, how a reader asks for it.
     pub(super) requests: Vec<Request>,
+    /// The indices of the requests for leaves.
+    leaves: Vec<usize>,
     pub(super) containers: HashMap<ContainerKey, usize>,
     /// The type has a visitor whose requests may depend on the message.
     pub(super) may_vary: bool,
@@ -93,6 +98,9 @@ impl Description {
     }
 
     pub(super) fn add(&mut self, request: Request, it: Type) -> usize {
+        if let Request::Leaf(_) = request {
+            self.leaves.push(self.requests.len());
+        }
         self.requests.push(request);
         self.layout.types.push(it);
         self.requests.len() - 1
@@ -105,7 +113,8 @@ impl Description {
 
     /// Returns the index of a type without parts of its own.
     pub(super) fn leaf(&mut self, part: Part) -> usize {
-        if let Some(index) = self.requests.iter().position(|it| *it == Request::Leaf(part)) {
+        let is_known = |index: &&usize| self.requests[**index] == Request::Leaf(part);
+        if let Some(&index) = self.leaves.iter().find(is_known) {
             return index;
         }
         let leaf = match part {
@@ -240,6 +249,9 @@ impl Notes for &mut Walk<'_> {
     #[inline]
     fn open<V>(&mut self, kind: Kind, names: Names, len: usize) -> NextPart {
         self.ungrouped = None;
+        if len > PLACES_MAX {
+            (self.position, self.findings.has_varied) = (Position::Outside, true);
+        }
         let request = Request::Container(kind, len);
         self.opened = self.meet(request, |walk| walk.add_container::<V>(kind, names, len));
         NextPart { container: self.opened, kind, index: 0 }

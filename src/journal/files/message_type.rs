@@ -55,6 +55,16 @@ impl MessageType {
         self.comparison.as_ref().is_none_or(|it| it.is_in_doubt())
     }
 
+    /// Whether the writer of the stored shape has made sure that it has all parts of its records.
+    pub(super) fn has_covering_shape(&self) -> bool {
+        self.stored.as_ref().is_some_and(|it| it.covers)
+    }
+
+    /// Whether the stored shape is known to have all parts of the description.
+    pub(in crate::journal) fn is_covered(&self) -> bool {
+        self.has_covering_shape() && self.comparison.as_ref().is_some_and(|it| !it.adds)
+    }
+
     pub(super) fn forget_shape(&mut self) {
         (self.stored, self.comparison) = (None, None);
     }
@@ -118,7 +128,7 @@ impl MessageType {
             return Err(self.changed(format!("{missing}, and record {seq} has it")));
         }
         // A writer before 0.2.0 has stored the messages of such types, too.
-        if findings.has_varied && self.stored.as_ref().is_some_and(|it| it.covers) {
+        if findings.has_varied && self.has_covering_shape() {
             return Err(self.changed(format!("it asks for other types than record {seq} has")));
         }
         decoded
@@ -142,12 +152,8 @@ impl MessageType {
 
     /// Returns the content of a new shape, if the stored one lacks something of the description. The caller stores it.
     pub(in crate::journal) fn grow_shape(&mut self) -> Result<Option<Vec<u8>>> {
-        let covers = self.stored.as_ref().is_some_and(|it| it.covers);
-        if covers && self.comparison.as_ref().is_some_and(|it| !it.adds) {
-            return Ok(None);
-        }
         let comparison = self.compare()?;
-        let Some(own) = self.own.as_ref().filter(|_| comparison.adds || !covers) else {
+        let Some(own) = self.own.as_ref().filter(|_| !self.is_covered()) else {
             return Ok(None);
         };
 

@@ -2,7 +2,8 @@
 //!
 //! A shape begins with the record that has made it grow. So the first record of each shape shows the parts that no
 //! trace reaches. The records after the newest snapshot are all decoded only in doubt: where the type lacks a variant
-//! of the shape, or has not met one of its parts. JSON has no shapes, and is always in doubt.
+//! of the shape, or has not met one of its parts. JSON has no shapes, and is always in doubt. So are the
+//! records of a writer before 0.2.0, whose shapes may lack parts.
 //!
 //! No shape tells a date from another text. So the first of these records are decoded in any case.
 
@@ -15,7 +16,7 @@ use crate::codec::named::{Codec, JSON};
 use crate::journal::entry::Record;
 use crate::journal::error::{Error, Result, damage_apart};
 
-/// A journal without a snapshot may be a plain log of any size, so only about so much of its JSON is decoded.
+/// A journal without a snapshot may be a plain log of any size, so only about so much of it is in doubt.
 const UNSAVED_BYTES_MAX: u64 = 64 << 20;
 
 /// So many messages after the newest snapshot are decoded without a doubt.
@@ -35,17 +36,19 @@ impl<T: 'static> Trial<'_, T> {
     pub(super) fn run(mut self) -> Result<Option<Error>> {
         let (listing, last) = (self.listing, self.head.last);
         let saved = listing.snapshots.last().copied();
-        if self.messages.schema.codec == JSON {
-            let after = saved.map_or_else(|| self.find_last_segments(), Ok)?;
-            return self.decode(after, last, |_| true);
-        }
-        if !self.messages.has_shapes() {
+        if !self.messages.has_shapes() && self.messages.schema.codec != JSON {
             return Ok(None);
+        }
+        let recent = saved.map_or_else(|| self.find_last_segments(), Ok)?;
+        if self.messages.schema.codec == JSON {
+            return self.decode(recent, last, |_| true);
         }
 
         let first = listing.segments.first().copied().unwrap_or_default();
         let shapes = &listing.shapes[listing.shapes_before(first)..];
-        let (mut unreadable, mut samples_left) = (None, SAMPLES);
+        let shapeless_end = shapes.first().map_or(last, |after| last.min(*after));
+        let mut unreadable = self.decode(recent.max(first), shapeless_end, |_| true)?;
+        let mut samples_left = SAMPLES;
         for (index, &after) in shapes.iter().enumerate().filter(|(_, after)| **after < last) {
             let end = shapes.get(index + 1).map_or(last, |next| last.min(*next));
             self.messages.enter_shape(self.folder, self.id, after)?;
@@ -58,6 +61,9 @@ impl<T: 'static> Trial<'_, T> {
                     samples_left = samples_left.saturating_sub(1);
                     samples_left > 0 || messages.is_in_doubt()
                 })?;
+            }
+            if unreadable.is_none() && !self.messages.has_covering_shape() {
+                unreadable = self.decode(after.max(first).max(recent), end, |_| true)?;
             }
             self.messages.compare()?;
         }

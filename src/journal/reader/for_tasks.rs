@@ -139,8 +139,10 @@ impl<T: Send + 'static> Reader<T> {
             }
             match self.recv_timeout(Duration::ZERO) {
                 Ok(Some(entry)) => {
-                    let (seq, is_gap) = (entry.seq, matches!(entry.record, Record::Gap(_)));
-                    if is_gap && self.writer().is_some_and(|writer| writer.is_lost(seq)) {
+                    // Only the writer can tell a refused message from another gap of one.
+                    let (seq, is_gap) = (entry.seq, matches!(entry.record, Record::Gap(1)));
+                    let writer = self.writer().filter(|it| it.has_writer());
+                    if is_gap && writer.is_none_or(|writer| writer.is_lost(seq)) {
                         progress.add_lost(&(seq.get()..=seq.get()));
                     }
                     forwarder.forward(seq, entry).ok();
@@ -218,8 +220,8 @@ impl<T: Send + 'static> AsyncReader<T> {
         }
         let writer = self.writer.as_ref().filter(|it| it.has_writer());
         let has_passed = |at: &SystemTime| writer.is_some_and(|it| it.time.lock().read().0 >= *at);
-        // Only the first deadline counts, unless the task has none any more.
-        self.overdue = tick_at.and_then(|at| self.overdue.or_else(|| Some(at).filter(has_passed)));
+        // Only the first deadline counts, for as long as the task has one that has passed.
+        self.overdue = tick_at.filter(has_passed).map(|at| self.overdue.unwrap_or(at));
         if self.overdue.is_none_or(|at| self.time >= at) {
             self.end_recovery(true);
         }
@@ -265,7 +267,10 @@ impl<T: Send + 'static> AsyncReader<T> {
     ///
     /// A handler passes the number of its message to [`wait_handled_async`](Progress::wait_handled_async). That fails
     /// if the journal has refused the message, or if the journal or this reader has ended before it. After such an end,
-    /// **the next recovery may still apply the message**.
+    /// **the next recovery may still apply the message**. A reader that does not come from the writer's [`read_after`]
+    /// takes each gap of one message for a refusal.
+    ///
+    /// [`read_after`]: crate::journal::Journal::read_after
     pub fn progress(&self) -> Progress {
         self.progress.clone()
     }

@@ -258,6 +258,10 @@ impl Upstream for Claim {
         Ok(state.overhead_max.is_some_and(|max| state.overhead > max))
     }
 
+    fn piece_bytes(&self) -> usize {
+        self.tenure.state.lock().chain.piece_bytes()
+    }
+
     fn purge(&self, up_to: Seq) -> Result {
         // It has a connection of its own, so that no block waits for the lock meanwhile.
         let state = self.tenure.state.lock();

@@ -30,7 +30,7 @@ use super::shared::{Request, Shared};
 use super::stats::{SlowSyncs, Stats, Synced};
 use crate::base::log;
 use crate::codec::error::panic_message;
-use crate::codec::named::Codec;
+use crate::codec::named::{AnyError, Codec};
 use crate::engine::{Missing, now};
 use crate::sync::drop_catching;
 use crate::{Event, Merge, Notice, RecvTimeoutError, Seq, StageEnded, TryRecvError};
@@ -67,6 +67,8 @@ pub(super) struct Settings {
 pub(super) struct Writer<T> {
     codec: Arc<dyn Codec<T>>,
     messages: MessageType,
+    /// What `messages` was when the stored shape last covered it. A message without a shape must leave no trace.
+    covered: MessageType,
     origins: Vec<Origin>,
     shared: Arc<Shared>,
     settings: Settings,
@@ -122,6 +124,7 @@ impl<T: Send + 'static> Writer<T> {
             codec,
             shared,
             settings,
+            covered: messages.clone(),
             messages,
             open_inputs: origins.len(),
             origins,
@@ -297,20 +300,32 @@ impl<T: Send + 'static> Writer<T> {
     /// Stores a larger shape if the encoded message needs one. Fails if no shape can describe the message.
     #[inline(never)]
     fn cover(&mut self, seq: Seq) -> Result {
-        let covered = self.messages.describe(&*self.codec, seq, &self.encoded);
-        match self.messages.grow_shape() {
-            Ok(None) => {}
-            Ok(Some(shape)) => {
-                self.commit();
-                if let Some(Err(error)) = self.appender.as_mut().map(|it| it.begin_shape(shape)) {
-                    self.appender = None;
-                    self.fail(error);
-                }
-            }
-            // The program cannot read what is stored.
-            Err(error) => self.fail(error),
+        let described = self.messages.describe(&*self.codec, seq, &self.encoded);
+        if self.messages.is_covered() {
+            return described;
         }
-        covered
+        let grown = self.grow_shape(seq);
+        match grown {
+            Ok(()) => self.covered = self.messages.clone(),
+            Err(_) => self.messages = self.covered.clone(),
+        }
+        grown.and(described)
+    }
+
+    /// Fails if the message contradicts what pruned records have shown, or if its shape is too large to store.
+    fn grow_shape(&mut self, seq: Seq) -> Result {
+        let Some(shape) = self.messages.grow_shape()? else { return Ok(()) };
+        let max = self.appender.as_ref().map_or(usize::MAX, Appender::shape_bytes_max);
+        if shape.len() > max {
+            let cause = format!("the shape of its type needs {} bytes, and {max} fit", shape.len());
+            return Err(Error::Codec { seq, source: AnyError::from(cause).into() });
+        }
+        self.commit();
+        if let Some(Err(error)) = self.appender.as_mut().map(|it| it.begin_shape(shape)) {
+            self.appender = None;
+            self.fail(error);
+        }
+        Ok(())
     }
 
     #[cold]

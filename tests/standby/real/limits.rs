@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use mainspring::Seq;
-use mainspring::journal::{self, Error, Mirror, Raw};
+use mainspring::journal::{self, Error, Mirror, Postcard, Raw};
+use mainspring::{Engine, Seq};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Site, reason_of};
@@ -85,6 +86,38 @@ fn a_writer_follows_limits_that_fall_while_it_is_connected() {
     let mut reader = site.mirror("b").read_after(SCHEMA, Raw, Seq::ZERO).unwrap();
     assert!(messages_of(&drain(&mut reader).0) == [&record[..]; 2]);
     assert!(journal::latest_snapshot(site.folder("b")).unwrap().unwrap().1 == record);
+}
+
+#[test]
+fn a_message_whose_shape_passes_the_limit_fails_alone() {
+    /// No trace passes this, so only a message shows what follows.
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(try_from = "u32")]
+    struct Key(u32);
+
+    impl TryFrom<u32> for Key {
+        type Error = &'static str;
+
+        fn try_from(key: u32) -> Result<Self, Self::Error> {
+            if key == 7777 { Ok(Self(key)) } else { Err("no key") }
+        }
+    }
+
+    type Arrays<T> = ([T; 32], [T; 31], [T; 30], [T; 29], [T; 28], [T; 27], [T; 26], [T; 25]);
+    type Wide = (Arrays<u8>, Arrays<u16>, Arrays<u32>, Arrays<u64>, Arrays<i8>, Arrays<i16>);
+
+    let Some(site) = Site::bare(1, "max_payload: 16KB") else { return };
+    site.stream.create(site.folder("a"), 1).unwrap();
+    let (mirror, engine) = (site.mirror("a"), Engine::new());
+    mirror.stand_by("a");
+    let (mut sender, input) = engine.channel::<Option<(Key, Wide)>>();
+    let builder = mirror.into_journal(SCHEMA, Postcard).unwrap();
+    let journal = builder.input(input, |it| it).start(&engine).unwrap();
+    let mut store = |message| journal.wait_for(sender.send_stamped(message).unwrap());
+
+    let refusal = store(Some((Key(7777), Wide::default()))).unwrap_err().to_string();
+    assert!(refusal.contains("the shape of its type needs"), "{refusal}");
+    store(None).unwrap();
 }
 
 #[test]

@@ -113,6 +113,12 @@ impl Appender {
         size_max.saturating_sub(self.header.len() + FRAME_BYTES_MAX)
     }
 
+    /// Returns how many bytes a shape may have, so that it fits into a file, and into one message of the upstream.
+    pub(in crate::journal) fn shape_bytes_max(&self) -> usize {
+        let piece = self.upstream.as_deref().map_or(usize::MAX, Upstream::piece_bytes);
+        self.block_bytes_max().min(piece.saturating_sub(self.header.len() + FRAME_BYTES_MAX))
+    }
+
     /// Writes a block, and syncs it. Begins a new segment first if this one has reached `segment_bytes`, if the block
     /// would pass the process's limit on the size of files, or if the upstream wants one.
     ///
