@@ -82,6 +82,17 @@ fn a_search_in_a_large_segment_reads_a_small_part_of_it() {
 }
 
 #[test]
+fn a_search_from_the_end_lists_the_folder_no_more_often_for_many_segments() {
+    let [few, many] = [6, 90].map(|count| {
+        let disk = closed_journal(count);
+        disk.state().calls.clear();
+        assert_eq!(disk.folder().seq_before_last(count as u64 - 1, Seq::MAX).unwrap().get(), 1);
+        disk.state().calls.iter().filter(|call| **call == "list").count()
+    });
+    assert_eq!(few, many);
+}
+
+#[test]
 fn damage_in_front_of_the_place_does_not_matter_and_damage_at_it_is_reported() {
     let disk = closed_journal(20);
     let entries = read_after(&disk, 0).unwrap();

@@ -1,6 +1,6 @@
 //! What a program knows of its own type. A trace begins that, and real messages show the rest.
 //!
-//! A description follows the [reader](super::read) through a message, and notes what the type asks for at each place.
+//! A description follows the [reader](mod@super::read) through a message, and notes what the type asks for where.
 //! Containers are known by the type of their visitor, as in a trace, so a recursive type closes its circle.
 //!
 //! Postcard has no names, and serde lists aliases among them. So the first time that a derived struct or enum is read,

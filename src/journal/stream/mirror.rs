@@ -90,15 +90,7 @@ impl Mirror {
 
     /// Returns the mirror's role, how far it and its readers are behind, and what it has written.
     pub fn stats(&self) -> Stats {
-        let Stats {
-            has_failed,
-            readers,
-            dropped_readers,
-            snapshot,
-            snapshot_age,
-            folder_bytes,
-            ..
-        } = self.shared.stats();
+        let shared = self.shared.stats();
         let control = self.control.lock();
         let role = match *control {
             Control { handover: Some(_), .. } => Role::Writer,
@@ -107,12 +99,12 @@ impl Mirror {
         };
         let mut stats = Stats {
             role,
-            has_failed,
-            readers,
-            dropped_readers,
-            snapshot,
-            snapshot_age,
-            folder_bytes,
+            has_failed: shared.has_failed,
+            readers: shared.readers,
+            dropped_readers: shared.dropped_readers,
+            snapshot: shared.snapshot,
+            snapshot_age: shared.snapshot_age,
+            folder_bytes: shared.folder_bytes,
             ..control.stats
         };
         self.health.lock().add_to(&mut stats);

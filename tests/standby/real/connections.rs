@@ -62,6 +62,11 @@ fn each_address_of_a_name_is_tried_and_tls_checks_the_name() {
     for wrong in ["other", "127.0.0.3"] {
         assert!(matches!(reason_of(at(wrong).status()), StreamRefusal::Tls(_)));
     }
+
+    // The server demands TLS of this client, too. A program with two providers would panic for the default one.
+    let plain = Stream::at(&format!("nats://other:{port}/quotes")).unwrap();
+    assert!(matches!(reason_of(plain.status()), StreamRefusal::Tls(_)));
+    assert!(rustls::crypto::CryptoProvider::get_default().is_none());
 }
 
 #[test]
