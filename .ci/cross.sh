@@ -44,6 +44,7 @@ use_rust_for() {
     local libraries=$rust/lib/rustlib/$1/lib work=$rust/std-$1
     conda_tool "$rust" rustc {rust,rust-src,rust-std-x86_64-unknown-linux-gnu}=$version
     export PATH=$rust/bin:$PATH RUSTC=$rust/bin/rustc CARGO_BUILD_TARGET=$1
+    allow_older_compiler
     [ ! -d "$libraries" ] || return 0
     may_install
 

@@ -33,14 +33,14 @@ conda_tool() {
     "$folder/bin/$program" --version >/dev/null
 }
 
-has_nightly() { cargo +nightly --version >/dev/null 2>&1; }
+has_sanitizers() { [ "$(rustc --print host-tuple)" = x86_64-unknown-linux-gnu ]; }
 has_semver_checks() { cargo semver-checks --version >/dev/null 2>&1; }
 
 # sanitized ALIAS ARGUMENT...: runs `tsan` or `asan`. The tests do less than usual, since a sanitized run is ten to
 # fifty times slower. They hardly wait, so one runs on each core. The suppressions need the names of inlined calls.
 sanitized() {
     MAINSPRING_SOAK=100000 MAINSPRING_EFFORT=10 MAINSPRING_CASES=40 RUST_TEST_THREADS=$(nproc) \
-        CARGO_PROFILE_DEV_DEBUG=line-tables-only cargo +nightly "$@"
+        CARGO_PROFILE_DEV_DEBUG=line-tables-only cargo "$@"
 }
 
 # The release that programs and nodes are upgraded from: 0.1.3.
@@ -93,6 +93,13 @@ apt_tools() {
 macos=aarch64-apple-darwin
 windows=x86_64-pc-windows-msvc
 wasm=wasm32-unknown-unknown
+
+# Lets cargo build with a compiler from conda-forge, which is older than `rust-version`, also in the scripts it starts.
+allow_older_compiler() {
+    # shellcheck disable=SC2317,SC2329 # the callers use it
+    cargo() { command cargo "$1" --ignore-rust-version "${@:2}"; }
+    export -f cargo
+}
 
 # Prints the compiler that has the standard library of a target: rustup's, or for these three one from conda-forge.
 compiler_for() {

@@ -15,14 +15,14 @@ concurrency:
 
 env:
   # The `rust-version` of Cargo.toml. A later clippy has further lints.
-  RUST: "1.95"
+  RUST: "1.100"
 
 jobs:
   everything:
     runs-on: ubuntu-24.04
     # The scripts install Debian's packages, as root. Ubuntu has Chromium only as a snap.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # An init process collects the processes that tests kill. Some tests make network namespaces, and the thread
       # sanitizer switches address randomization off.
       options: --init --cap-add NET_ADMIN --cap-add SYS_ADMIN --security-opt seccomp=unconfined --security-opt apparmor=unconfined
@@ -31,7 +31,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       - name: Install the toolchains
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"

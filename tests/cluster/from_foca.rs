@@ -115,7 +115,7 @@ fn timers_and_notifications_are_serialized() {
     let mut runtime = Accumulated::default();
     Membership::new("ada".to_owned(), Config::lan(), 1).announce("bob".into(), &mut runtime);
     let Reverse((_, timer)) = runtime.to_schedule.pop().unwrap();
-    assert_eq!(postcard::from_bytes(&postcard::to_stdvec(&timer).unwrap()), Ok(timer));
+    assert_eq!(postcard::from_bytes(&postcard::to_vec(&timer).unwrap()), Ok(timer));
 
     let notification = Notification::Rename(&1, &2);
     let json = serde_json::to_string(&notification).unwrap();

@@ -51,7 +51,7 @@ fn live(disk: &Simulated, count: usize, seen: &mut Applied) -> Result<(), Error>
         }
 
         if step % 4 == 3 {
-            let state = postcard::to_stdvec(&applied).unwrap();
+            let state = postcard::to_vec(&applied).unwrap();
             let saved = running.journal.save(reader.position(), &state);
             let pruned = running.journal.prune(reader.position()).map(drop);
             first_error = first_error.and(saved).and(pruned);

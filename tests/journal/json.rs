@@ -50,10 +50,7 @@ impl Type {
             5 => Self::Tuple(several(rng, 2)),
             6 => Self::Struct(several(rng, 1)),
             _ => Self::Enum(
-                several(rng, 1)
-                    .into_iter()
-                    .map(|it| Some(it).filter(|_| rng.u8(..4) > 0))
-                    .collect(),
+                several(rng, 1).into_iter().map(|it| (rng.u8(..4) > 0).then_some(it)).collect(),
             ),
         }
     }
@@ -162,7 +159,7 @@ fn generated_types_and_values_are_decoded_as_serde_json_writes_them() {
             Shape::from_stored(json!({"root": root, "types": types}).to_string().as_bytes())
                 .unwrap();
         for value in (0..5).map(|index| Value(&made_up, seed << 8 | index)) {
-            let mut bytes = postcard::to_stdvec(&value).unwrap();
+            let mut bytes = postcard::to_vec(&value).unwrap();
             assert_eq!(shape.to_json(&bytes), Ok(serde_json::to_string(&value).unwrap()), "{seed}");
             bytes.push(0);
             assert_eq!(shape.to_json(&bytes), Err(ShapeError::Misfit));

@@ -81,7 +81,7 @@ fn serve(folder: &Path, life: u64) {
         });
         while state.apply(&reader.recv_by(state.timers.first()).unwrap().unwrap()) {
             if reader.position().get() >= saved.get() + 25 {
-                journal.save(reader.position(), &postcard::to_stdvec(&state).unwrap()).unwrap();
+                journal.save(reader.position(), &postcard::to_vec(&state).unwrap()).unwrap();
                 journal.prune(std::mem::replace(&mut saved, reader.position())).unwrap();
             }
         }

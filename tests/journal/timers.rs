@@ -119,8 +119,7 @@ fn timers_are_due_by_time_and_key_and_a_cancelled_one_never_is() {
     timers.cancel(&'d');
     assert_eq!((timers.len(), timers.get(&'a'), timers.get(&'d')), (3, Some(at(3)), None));
 
-    let mut copy: Timers<char> =
-        postcard::from_bytes(&postcard::to_stdvec(&timers).unwrap()).unwrap();
+    let mut copy: Timers<char> = postcard::from_bytes(&postcard::to_vec(&timers).unwrap()).unwrap();
     assert_eq!(String::from_iter(std::iter::from_fn(|| copy.take_due(at(2)))), "bc");
     assert_eq!(copy.first(), Some(at(3)));
 }

@@ -224,7 +224,7 @@ fn the_wire_has_the_short_form_of_a_name() {
     // The hash is the beginning of what `sha256sum` prints.
     assert_eq!(id.short_name(), "a".repeat(23) + "~ffe054fe7ae0cb6d");
 
-    let bytes = postcard::to_stdvec(id).unwrap();
+    let bytes = postcard::to_vec(id).unwrap();
     assert_eq!(postcard::from_bytes(&bytes), Ok((id.short_name(), id.life())));
     assert_eq!(postcard::from_bytes(&bytes).as_ref(), Ok(id));
     let read: NodeId = serde_json::from_str(&serde_json::to_string(id).unwrap()).unwrap();

@@ -109,7 +109,7 @@ pub(crate) fn frame(value: &impl Serialize) -> Vec<u8> {
 }
 
 pub(crate) fn extended_frame(value: &impl Serialize, extension: &[u8]) -> Vec<u8> {
-    let value = [&postcard::to_stdvec(value).unwrap(), extension].concat();
+    let value = [&postcard::to_vec(value).unwrap(), extension].concat();
     [&(value.len() as u16).to_le_bytes(), &value[..]].concat()
 }
 
@@ -398,7 +398,7 @@ fn a_message_of_an_impossible_length_closes_the_connection_with_a_code() {
     let _receiver = here.topic::<u32>("messages").unwrap().subscribe().unwrap();
     let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
     let (mut send, _recv) = stranger.runtime.block_on(stranger.connection.accept_bi()).unwrap();
-    let record = postcard::to_stdvec(&(1_u64, 1_u64 << 62)).unwrap();
+    let record = postcard::to_vec(&(1_u64, 1_u64 << 62)).unwrap();
     stranger.assert_rejected(&mut send, &[accepted(), record].concat());
 }
 
@@ -482,8 +482,8 @@ fn the_version_of_a_peer_is_safe_to_print_whatever_it_states() {
     wait_for(&mut here.events(), |it| matches!(it, Event::Connected { .. }));
 
     // The status ends with two empty lists, of peers and topics. Three lists and the version follow it.
-    let status = postcard::to_stdvec(&(("stranger", 1_u64), here.address(), [0_u8; 2])).unwrap();
-    let stated = |version: &str| postcard::to_stdvec(&([0_u8; 3], version)).unwrap();
+    let status = postcard::to_vec(&(("stranger", 1_u64), here.address(), [0_u8; 2])).unwrap();
+    let stated = |version: &str| postcard::to_vec(&([0_u8; 3], version)).unwrap();
     let longest = "1".repeat(64);
     for (appended, expected) in [
         (vec![0; 3], "unknown"),

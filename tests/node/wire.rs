@@ -21,7 +21,7 @@ const OUTDATED: [&[u8]; 7] =
 
 /// The variant 1 of `Welcome` and of `Subscribed`, with the number and the fields of a refusal.
 fn refused(number: u8, fields: impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(&(1_u8, number, fields)).unwrap()
+    postcard::to_vec(&(1_u8, number, fields)).unwrap()
 }
 
 /// Checks that a node reports an outdated peer, says what to do, and has not taken the peer in.
@@ -76,7 +76,7 @@ fn a_node_states_five_abilities_and_accepts_further_ones() {
     let hello = Hello { introduction: &[0b111_1111, 0, 9, 9], ..HELLO };
     let stranger = Stranger::greet(&credentials, here.address(), WINDOW, &hello);
     let welcome = (0_u8, here.id(), here.address(), [0b1_1111_u8, 0]);
-    assert_eq!(stranger.welcome, postcard::to_stdvec(&welcome).unwrap());
+    assert_eq!(stranger.welcome, postcard::to_vec(&welcome).unwrap());
     wait_for(&mut here.events(), |it| matches!(it, Event::Connected { .. }));
 }
 

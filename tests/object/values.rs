@@ -32,7 +32,7 @@ fn a_descriptor_is_the_same_after_its_way_to_another_node() {
         let value = json!({rng.char(..): [rng.f64() * 10_f64.powi(rng.i32(-300..9)), "\n", null]});
         let sent = ObjectDescriptor::new([value.clone()], value.clone()).unwrap();
         let arrived: ObjectDescriptor =
-            postcard::from_bytes(&postcard::to_stdvec(&sent).unwrap()).unwrap();
+            postcard::from_bytes(&postcard::to_vec(&sent).unwrap()).unwrap();
         assert_eq!((arrived.json(), arrived), (value, sent));
     }
 }

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 #[track_caller]
 fn assert_numbered<T: Serialize + DeserializeOwned + PartialEq + Debug>(variants: &[T]) {
     for (number, variant) in (0..).zip(variants) {
-        assert_eq!(postcard::to_stdvec(variant).unwrap(), [number], "{variant:?}");
+        assert_eq!(postcard::to_vec(variant).unwrap(), [number], "{variant:?}");
         assert_eq!(postcard::from_bytes::<T>(&[number]).unwrap(), *variant);
     }
 }

@@ -141,7 +141,8 @@ fn a_linger_ends_at_once_when_the_peer_has_gone() {
     for leaves_first in [true, false] {
         let mut net = Net::new();
         let mut push = net.socket::<Push>();
-        let peer = Some(send_large(&net, &mut push)).filter(|_| !leaves_first);
+        let peer = send_large(&net, &mut push);
+        let peer = (!leaves_first).then_some(peer);
         let ended = drop_session(net, &mut push);
         drop(peer);
         ended.recv_timeout(LONG).unwrap();

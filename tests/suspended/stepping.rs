@@ -85,7 +85,7 @@ extern "C" fn on_trap(_: i32, _: *mut libc::siginfo_t, context: *mut libc::ucont
     if let Some(entry) = PATH.get(PATH_LEN.fetch_add(1, SeqCst)) {
         entry.store(registers[libc::REG_RIP as usize] as usize, SeqCst);
     }
-    if STEPS_LEFT.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1)) == Ok(1) {
+    if STEPS_LEFT.try_update(SeqCst, SeqCst, |left| left.checked_sub(1)) == Ok(1) {
         registers[libc::REG_EFL as usize] &= !TRAP_FLAG;
         wait_for_test();
     }

@@ -58,7 +58,7 @@ fn write(input: &Receiver<Order>, log: &File, synced: &Sender<Vec<Order>>) -> Re
     while let Ok(first) = input.recv() {
         let batch = Vec::from_iter([first].into_iter().chain(input.try_iter().take(CAPACITY)));
         block.resize(size_of::<u64>(), 0);
-        block = postcard::to_extend(&batch, block)?;
+        postcard::to_extend(&batch, &mut block)?;
         let (header, body) = block.split_at_mut(size_of::<u64>());
         let sum_and_len = u64::from(crc32fast::hash(body)) << 32 | body.len() as u64;
         header.copy_from_slice(&sum_and_len.to_le_bytes());

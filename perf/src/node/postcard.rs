@@ -28,7 +28,7 @@ impl Writer {
         for order in orders {
             let start = self.buffer.len();
             self.buffer.extend_from_slice(&[0; 2]);
-            postcard::to_io(&order, &mut self.buffer).expect("an order can be encoded");
+            postcard::to_extend(&order, &mut self.buffer).expect("an order can be encoded");
             let len = u16::try_from(self.buffer.len() - start - 2).expect("an order is small");
             self.buffer[start..start + 2].copy_from_slice(&len.to_le_bytes());
         }

@@ -1,9 +1,11 @@
 //! Reads postcard within limits of depth and length, and keeps the reasons that the user's code gives.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::marker::PhantomData;
 
-use postcard::Error::{DeserializeBadUtf8, DeserializeBadVarint, DeserializeUnexpectedEnd};
+use postcard::DecodeError::{BadBool, BadChar, BadOption, BadUtf8, BadVarint, Pop};
+use postcard::{DeserializerError, UnexpectedEnd};
 use serde::de::{
     self, Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, Visitor,
 };
@@ -98,6 +100,21 @@ impl Notes for () {
     fn open<V>(&mut self, _: Kind, _: Names, _: usize) {}
 }
 
+/// Says in words what postcard calls `Pop` or `BadBool`.
+#[cold]
+fn malformed(error: DeserializerError<UnexpectedEnd, Infallible>) -> Error {
+    let DeserializerError::Decode(cause) = error else { return Error::new(error) };
+    Error::new(match cause {
+        Pop(_) => "the message ends too early",
+        BadVarint => "a number is too large for its type",
+        BadBool => "a bool is neither 0 nor 1",
+        BadOption => "the flag of an option is neither 0 nor 1",
+        BadUtf8 => "a text is not UTF-8",
+        BadChar => "a char is not one character",
+        _ => "the message is not postcard",
+    })
+}
+
 struct Reader<'de, N> {
     rest: &'de [u8],
     depth: Depth,
@@ -116,29 +133,29 @@ impl<'de, N: Notes> Reader<'de, N> {
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn take<T: Deserialize<'de>>(&mut self) -> Result<T> {
         let value;
-        (value, self.rest) = postcard::take_from_bytes(self.rest).map_err(Error::new)?;
+        (value, self.rest) = postcard::take_from_bytes(self.rest).map_err(malformed)?;
         Ok(value)
     }
 
-    /// Postcard itself would read byte by byte. It only names what is wrong.
+    /// Postcard itself would read byte by byte.
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn take_u64(&mut self) -> Result<u64> {
         match varint::take(&mut self.rest) {
             Ok(Some(value)) => Ok(value),
-            Ok(None) => Err(Error::new(DeserializeUnexpectedEnd)),
-            Err(varint::Overflow) => Err(Error::new(DeserializeBadVarint)),
+            Ok(None) => Err(malformed(Pop(UnexpectedEnd).into())),
+            Err(varint::Overflow) => Err(malformed(BadVarint.into())),
         }
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn take_bytes(&mut self) -> Result<&'de [u8]> {
         let len = usize::try_from(self.take_u64()?).unwrap_or(usize::MAX);
-        self.rest.split_off(..len).ok_or_else(|| Error::new(DeserializeUnexpectedEnd))
+        self.rest.split_off(..len).ok_or_else(|| malformed(Pop(UnexpectedEnd).into()))
     }
 
     #[inline]
     fn take_str(&mut self) -> Result<&'de str> {
-        str::from_utf8(self.take_bytes()?).map_err(|_| Error::new(DeserializeBadUtf8))
+        str::from_utf8(self.take_bytes()?).map_err(|_| malformed(BadUtf8.into()))
     }
 
     #[inline]

@@ -22,9 +22,9 @@ fn text_of(layout: &Layout) -> String {
 fn learn<T: crate::codec::message::Message>(messages: &[T]) -> Description {
     let mut description = Description::unknown();
     for message in messages {
-        let (bytes, mut findings) = (postcard::to_stdvec(message).unwrap(), Findings::default());
+        let (bytes, mut findings) = (postcard::to_vec(message).unwrap(), Findings::default());
         let copy: T = description.read(&bytes, &mut findings).unwrap();
-        assert_eq!((postcard::to_stdvec(&copy).unwrap(), findings.has_varied), (bytes, false));
+        assert_eq!((postcard::to_vec(&copy).unwrap(), findings.has_varied), (bytes, false));
     }
     description
 }

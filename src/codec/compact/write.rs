@@ -2,7 +2,6 @@
 //!
 //! Forced inlining turns a derived `Serialize` into straight code. Without optimisation it would only use up the stack.
 
-use postcard::ser_flavors::Flavor;
 use serde::ser::{self, Serialize, Serializer};
 
 use super::shape::{Kind, Names, Part, Shape};
@@ -34,40 +33,13 @@ pub(crate) fn write<T: Serialize + ?Sized>(
     shape: &Shape,
     out: &mut Vec<u8>,
 ) -> Result<Fit> {
-    let mut writer = Writer {
-        postcard: postcard::Serializer { output: Appended(out) },
-        shape,
-        depth: Depth::default(),
-        fit: Fit::Exact,
-    };
+    let mut writer = Writer { out, shape, depth: Depth::default(), fit: Fit::Exact };
     message.serialize(Cursor { writer: &mut writer, part: &shape.root })?;
     Ok(writer.fit)
 }
 
-struct Appended<'a>(&'a mut Vec<u8>);
-
-impl Flavor for Appended<'_> {
-    type Output = ();
-
-    #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<()> {
-        Ok(())
-    }
-}
-
 struct Writer<'a> {
-    postcard: postcard::Serializer<Appended<'a>>,
+    out: &'a mut Vec<u8>,
     shape: &'a Shape,
     depth: Depth,
     fit: Fit,
@@ -76,19 +48,19 @@ struct Writer<'a> {
 impl Writer<'_> {
     #[inline]
     fn put_flag(&mut self, is_set: bool) {
-        self.postcard.output.0.push(is_set.into());
+        self.out.push(is_set.into());
     }
 
     /// Writes the bytes of postcard, which itself would build each number on the stack and call `memcpy` for it.
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn put_varint(&mut self, value: u64) {
-        varint::put(self.postcard.output.0, value);
+        varint::put(self.out, value);
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn put_string(&mut self, bytes: &[u8]) {
         self.put_varint(bytes.len() as u64);
-        self.postcard.output.0.extend_from_slice(bytes);
+        self.out.extend_from_slice(bytes);
     }
 
     #[inline]
@@ -196,7 +168,7 @@ macro_rules! scalars {
         #[cfg_attr(not(debug_assertions), inline(always))]
         fn $method(self, value: $type) -> Result {
             self.writer.require(matches!(self.part, Part::$part));
-            self.writer.postcard.$method(value).map_err(Error::new)
+            postcard::Serializer::from_flavor(&mut *self.writer.out).$method(value).map_err(Error::new)
         }
     )*};
 }

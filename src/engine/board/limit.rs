@@ -79,7 +79,7 @@ impl Limit {
     pub(crate) fn set_for_reservation(&self, Epoch(epoch): Epoch, clock: u64) -> bool {
         let set = |word| (word == epoch && word & SET == 0).then(|| set_at(clock));
         // Relaxed, both: the claim releases it. A limit that is set stays until a holder has decided the reservation.
-        self.0.fetch_update(Relaxed, Relaxed, set).map_or_else(|word| word & SET != 0, |_| true)
+        self.0.try_update(Relaxed, Relaxed, set).map_or_else(|word| word & SET != 0, |_| true)
     }
 
     /// Sets the limit for a stamp that was announced before a fence. False if the lane or the clock has closed.

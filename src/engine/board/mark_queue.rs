@@ -161,7 +161,7 @@ impl PendingMarks {
         let begin = |word| (word & PLACES != 0).then_some(word ^ (PLACES | TAKEN_PLACES));
         // Acquire: pairs with `note_place`, so the list has each place whose flag this clears. Relaxed on failure:
         // nothing is read.
-        self.pending.fetch_update(ord!("places.begin", Acquire), Relaxed, begin).is_ok()
+        self.pending.try_update(ord!("places.begin", Acquire), Relaxed, begin).is_ok()
     }
 
     /// The places that were taken have their numbers.

@@ -82,7 +82,7 @@ impl ClockRecord {
         let first_free = |in_use: u32| in_use.trailing_ones() as usize;
         let take = |in_use| (first_free(in_use) < RECORD_BUFFERS).then(|| in_use | (in_use + 1));
         // Acquire: pairs with `publish`, which has replaced the version. Relaxed on failure: the loop tries again.
-        let before = self.in_use.fetch_update(ord!("clock.buffer.take", Acquire), Relaxed, take);
+        let before = self.in_use.try_update(ord!("clock.buffer.take", Acquire), Relaxed, take);
         before.ok().map(first_free)
     }
 

@@ -72,8 +72,8 @@ impl FromStr for Secret {
             return Err(SecretError);
         }
         let mut bytes = [0; 32];
-        for (byte, pair) in bytes.iter_mut().zip(text.chunks_exact(2)) {
-            *byte = (digit(pair[0])? * 16 + digit(pair[1])?) as u8;
+        for (byte, &[high, low]) in bytes.iter_mut().zip(text.as_chunks().0) {
+            *byte = (digit(high)? * 16 + digit(low)?) as u8;
         }
         Ok(Self(bytes))
     }

@@ -232,7 +232,7 @@ mod tests {
             let variable = |name: &str| match name {
                 "HOME" => Some(home.path().into()),
                 "LOCALAPPDATA" => Some(home.path().join("AppData/Local").into()),
-                _ => Some(home.path().join(state).into()).filter(|_| !state.is_empty()),
+                _ => (!state.is_empty()).then(|| home.path().join(state).into()),
             };
             folder_on(system, variable).unwrap().strip_prefix(&home).unwrap().display().to_string()
         };

@@ -145,7 +145,7 @@ enum Cause<'a> {
 }
 
 pub(super) fn recall_cause() -> Vec<u8> {
-    postcard::to_stdvec(&Cause::Recalled).expect("postcard encodes a variant")
+    postcard::to_vec(&Cause::Recalled).expect("postcard encodes a variant")
 }
 
 pub(super) fn is_recall(cause: &[u8]) -> bool {
@@ -174,7 +174,7 @@ impl Undeliverable {
             Self::GivenBack => Cause::GivenBack,
             Self::TimedOut => Cause::TimedOut,
         };
-        postcard::to_stdvec(&cause).expect("postcard encodes numbers and texts")
+        postcard::to_vec(&cause).expect("postcard encodes numbers and texts")
     }
 
     /// Returns for how many messages a cause stands.

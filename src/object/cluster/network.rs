@@ -264,7 +264,7 @@ impl Network {
         let _place = neighbour.requests.acquire().await;
         if kind == [SNAPSHOT] {
             let snapshot = self.shared.with(|table| table.snapshot());
-            return send.write_chunk(postcard::to_stdvec(&snapshot).ok()?.into()).await.ok();
+            return send.write_chunk(postcard::to_vec(&snapshot).ok()?.into()).await.ok();
         }
         let violation =
             match recv.read_to_end(self.shared.limits.state_max + (64 << 10)).await.ok()? {

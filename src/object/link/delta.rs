@@ -29,9 +29,9 @@ pub(super) fn encode(base: &[u8], new: &[u8]) -> Option<Vec<u8>> {
             return None;
         }
         let len = common_prefix(&base[at..], &rest[changed..]);
-        out = postcard::to_extend(&changed, out).ok()?;
+        postcard::to_extend(&changed, &mut out).ok()?;
         out.extend_from_slice(&rest[..changed]);
-        out = postcard::to_extend(&(at, len), out).ok()?;
+        postcard::to_extend(&(at, len), &mut out).ok()?;
         (done, from) = (done + changed + len, at + len);
     }
     (out.len() <= most).then_some(out)

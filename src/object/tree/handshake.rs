@@ -71,7 +71,7 @@ impl Welcome {
 
 pub(super) fn write(value: &impl Serialize) -> Vec<u8> {
     let start = [MAGIC, &[VERSION]].concat();
-    postcard::to_extend(value, start).expect("a first message can be serialized")
+    postcard::serialize_with_flavor(value, start).expect("a first message can be serialized")
 }
 
 pub(super) fn read<T: DeserializeOwned>(

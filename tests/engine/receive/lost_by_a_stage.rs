@@ -102,7 +102,7 @@ fn a_removed_stage_is_not_idle() {
         orders.remove(&journal.address());
         gateway.send_stamped(Order { panics: false }).unwrap();
         assert_eq!(on_disk.now(), first);
-        let mut journal = Some(journal).filter(|_| !is_dropped);
+        let mut journal = (!is_dropped).then_some(journal);
         assert!(journal.iter_mut().all(|journal| journal.try_recv().is_err()));
         Behind { desk, on_disk, _gateway: gateway }.assert_ends_after_the_first();
     }

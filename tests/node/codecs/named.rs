@@ -73,7 +73,7 @@ fn json_refuses_what_it_would_change() {
 
 #[test]
 fn postcard_is_plain_postcard_for_an_end_with_bytes() {
-    let bytes = Bytes::from(postcard::to_stdvec(&STOCK).unwrap());
+    let bytes = Bytes::from(postcard::to_vec(&STOCK).unwrap());
     let pair = Pair::new();
 
     let mut link = pair.link_with(with(Postcard), Node::topic);

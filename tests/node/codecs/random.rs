@@ -104,7 +104,7 @@ fn numbers_and_texts_have_the_bytes_of_postcard() {
         let value = (unsigned, signed, Some(text(rng).repeat(9)), None::<u8>);
         let mut bytes = Vec::new();
         Postcard.encode(&value, &mut bytes).unwrap();
-        assert_eq!(bytes, postcard::to_stdvec(&value).unwrap(), "{value:?}");
+        assert_eq!(bytes, postcard::to_vec(&value).unwrap(), "{value:?}");
     }
 }
 
@@ -156,7 +156,7 @@ fn bytes_that_claim_too_much_are_refused() {
         }
     }
 
-    let claim = |len: u64| Bytes::from(postcard::to_stdvec(&len).unwrap());
+    let claim = |len: u64| Bytes::from(postcard::to_vec(&len).unwrap());
     let pair = Pair::new();
     let mut link = pair.link_with(Node::topic, with::<Trusting>(Postcard));
     link.refuses(claim(u64::from(u32::MAX)), "claims more elements");

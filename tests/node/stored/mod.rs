@@ -31,7 +31,7 @@ fn read<T: Serialize + DeserializeOwned>(name: &str) -> [T; 4] {
     let postcard = from_postcard(&Vec::from_iter(digits.split_whitespace().map(byte)));
 
     let json_again = serde_json::from_str(&serde_json::to_string(&json).unwrap()).unwrap();
-    let postcard_again = from_postcard(&postcard::to_stdvec(&postcard).unwrap());
+    let postcard_again = from_postcard(&postcard::to_vec(&postcard).unwrap());
     [json, postcard, json_again, postcard_again]
 }
 

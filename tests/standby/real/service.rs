@@ -51,7 +51,7 @@ fn report(event: &Event) {
 /// Encodes a value, and makes each tenth one large.
 fn encode(value: &impl Serialize, count: u64) -> Vec<u8> {
     let filler = vec![1; if count % 10 == 9 { LARGE } else { 0 }];
-    [postcard::to_stdvec(value).unwrap(), filler].concat()
+    [postcard::to_vec(value).unwrap(), filler].concat()
 }
 
 pub(super) fn order_in(entry: Entry<Vec<u8>>) -> Order {

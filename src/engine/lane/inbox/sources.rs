@@ -25,7 +25,7 @@ impl SourceCount {
     pub fn add(&self) -> bool {
         let add = |word| (word != HAD_SOURCE).then_some(word + ONE_SOURCE);
         // Relaxed, both: this publishes nothing.
-        self.0.fetch_update(Relaxed, Relaxed, add).is_ok()
+        self.0.try_update(Relaxed, Relaxed, add).is_ok()
     }
 
     /// A source has ended. True if it was the last.

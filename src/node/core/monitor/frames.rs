@@ -49,7 +49,7 @@ pub(super) async fn write_report(
     monitor: u64,
     report: &Report,
 ) -> Result<(), FrameError> {
-    let report = postcard::to_stdvec(&report.abridged()).expect("postcard holds each report");
+    let report = postcard::to_vec(&report.abridged()).expect("postcard holds each report");
     write_frame(stream, &(monitor, Answer::Ended { report_bytes: report.len() })).await?;
     Ok(stream.write_all(&report).await?)
 }

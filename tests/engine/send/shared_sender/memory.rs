@@ -21,6 +21,7 @@ fn engine_with(token: &Arc<()>) -> Engine {
 
 struct Silent(#[expect(dead_code, reason = "kept")] Arc<()>);
 
+#[expect(clippy::manual_noop_waker, reason = "it keeps a value alive")]
 impl Wake for Silent {
     fn wake(self: Arc<Self>) {}
 }
@@ -111,6 +112,7 @@ fn a_forgotten_value_goes_with_the_last_handle() {
 fn a_waker_that_was_left_over_may_use_the_sender() {
     use std::sync::OnceLock;
     struct Nosy(Arc<OnceLock<mainspring::SharedSender<u32>>>);
+    #[expect(clippy::manual_noop_waker, reason = "its drop does the work")]
     impl Wake for Nosy {
         fn wake(self: Arc<Self>) {}
     }

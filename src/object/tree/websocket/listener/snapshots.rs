@@ -81,7 +81,7 @@ impl Download {
     ) -> Result<Self, CloseReason> {
         let mut out = Outbound::default();
         out.frames =
-            postcard::to_stdvec(&visible(snapshot, pass)).expect("a snapshot can be serialized");
+            postcard::to_vec(&visible(snapshot, pass)).expect("a snapshot can be serialized");
         let bytes = CONNECTION_BYTES + out.len();
         if !budget.admits(bytes) {
             return Err(CloseReason::OutOfMemory);
