@@ -86,7 +86,7 @@ pub(super) async fn receive(mut from: impl AsyncRead + Unpin, mut to: impl Async
     while let Ok(read @ 1..) = from.read(&mut buffer[len..]).await {
         len += read;
         let whole = len - len % SIZE;
-        for message in buffer[..whole].chunks_exact(SIZE) {
+        for message in buffer[..whole].as_chunks::<SIZE>().0 {
             if message[0] == 0xff {
                 let answered = to.write_all(message).await;
                 answered.expect("the near end reads");
