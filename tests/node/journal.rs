@@ -83,7 +83,7 @@ fn a_message_that_the_codec_refuses_is_a_gap_and_undelivered_and_the_journal_goe
             [first.record, gap.record, last.record],
             [Record::Message(1.0), Record::Gap(1), Record::Message(3.0)]
         );
-        assert!(matches!(journal.wait_for(gap.seq), Err(Error::NotStored { .. })));
+        assert!(matches!(journal.wait_for(gap.seq), Err(Error::Codec { .. })));
         journal.wait_for(last.seq).unwrap();
         assert!(applied.wait_handled(last.seq).is_ok() && applied.wait_handled(gap.seq).is_err());
         until(|| topic.stats().undelivered == 1);

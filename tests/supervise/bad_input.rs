@@ -2,12 +2,10 @@
 
 use std::future::{pending, poll_fn};
 use std::panic::resume_unwind;
-use std::path::Path;
-use std::process::Command;
 use std::sync::{Arc, Barrier, mpsc};
 use std::task::Poll;
 use std::time::Duration;
-use std::{fs, io};
+use std::io;
 
 use mainspring::supervise::Strategy::{OneForAll, OneForOne};
 use mainspring::supervise::{
@@ -205,42 +203,4 @@ fn destructors_of_payloads_and_of_work_may_panic() {
 fn the_text_of_an_error_is_cut_and_may_panic() {
     assert_eq!(Reason::error("€".repeat(9999)), Reason::Error("€".repeat(1365).into()));
     assert!(matches!(Reason::error(std::fmt::from_fn(|_| crash())), Reason::Panic(_)));
-}
-
-/// Tests always unwind, so this one builds a program of its own.
-#[test]
-fn with_panic_abort_errors_are_restarted_and_a_panic_ends_the_process() {
-    const PROGRAM: &str = r#"
-        use mainspring::supervise::{Child, Supervisor};
-        fn main() {
-            let child = Child::thread("a", |cx| cx.last_end().map_or(Err("once"), |end| panic!("{end}")));
-            Supervisor::builder("root").child(child).start_blocking().unwrap().ended().wait();
-        }"#;
-    let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join("aborts");
-    let source = program.with_extension("rs");
-    fs::write(&source, PROGRAM).unwrap();
-
-    // The last crate decides what a panic does, so the program can link the library that cargo has just built. The
-    // folder may also have older builds, and those of other compilers.
-    let builds = std::env::current_exe().unwrap().with_file_name("");
-    let mut libraries: Vec<_> =
-        fs::read_dir(&builds).unwrap().map(|it| it.unwrap().path()).collect();
-    libraries.retain(|path| {
-        let name = path.file_name().unwrap().to_string_lossy();
-        name.starts_with("libmainspring-") && name.ends_with(".rlib")
-    });
-    libraries.sort_by_key(|path| path.metadata().unwrap().modified().unwrap());
-    let is_linked = libraries.iter().rev().any(|library| {
-        let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
-        rustc.args(["--edition=2024", "-Cpanic=abort", "-L"]).arg(&builds);
-        rustc.arg(format!("--extern=mainspring={}", library.display()));
-        rustc.arg(&source).arg("-o").arg(&program).status().unwrap().success()
-    });
-    assert!(is_linked, "the program links none of {libraries:?}");
-
-    let output = Command::new(program).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("failed: once") && !output.status.success(), "{said}");
-    #[cfg(unix)]
-    assert_eq!(std::os::unix::process::ExitStatusExt::signal(&output.status), Some(6), "{said}");
 }

@@ -22,9 +22,7 @@ use mainspring::journal::{Postcard, Reader};
 const SMALL: &str = "--no-traders --snapshot-every 100 --segment-bytes 16384";
 
 fn program() -> Command {
-    // `cargo test` builds the examples, unless it is told to run a single file.
-    let tests = std::env::current_exe().unwrap();
-    Command::new(tests.ancestors().nth(2).unwrap().join("examples/exchange"))
+    crate::example("exchange")
 }
 
 /// The example with its follower. It is killed when this is dropped.

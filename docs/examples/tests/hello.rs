@@ -1,7 +1,5 @@
 //! The README shows the example `hello`, and its comments are what it prints.
 
-use std::process::Command;
-
 const PROGRAM: &str = include_str!("../plain/hello.rs");
 
 #[test]
@@ -12,10 +10,7 @@ fn the_readme_has_this_program() {
 
 #[test]
 fn the_program_prints_what_its_comments_say() {
-    // `cargo test` builds the examples, unless it is told to run a single file.
-    let tests = std::env::current_exe().unwrap();
-    let path = tests.ancestors().nth(2).unwrap().join("examples/hello");
-    let output = Command::new(path).output().unwrap();
+    let output = crate::example("hello").output().unwrap();
     assert!(output.status.success());
 
     let prints = PROGRAM.lines().filter(|line| line.contains("println!"));

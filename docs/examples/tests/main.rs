@@ -37,3 +37,10 @@ mod restarts;
 #[cfg(feature = "websocket")]
 mod tree;
 mod web_service;
+
+/// Returns the program of an example. `cargo test` builds it, unless it is told to run a single file.
+fn example(name: &str) -> std::process::Command {
+    let tests = std::env::current_exe().unwrap();
+    let examples = tests.ancestors().map(|it| it.join("examples")).find(|it| it.is_dir());
+    std::process::Command::new(examples.unwrap().join(name))
+}

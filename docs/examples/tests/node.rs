@@ -1,16 +1,14 @@
 //! The two programs of the manual's page on nodes find each other.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 #[test]
 fn the_programs_of_the_manual_find_each_other() {
     let home = tempfile::tempdir().unwrap();
     let start = |program| {
         // `cargo test` builds the examples, unless it is told to run a single file.
-        let tests = std::env::current_exe().unwrap();
-        let path = tests.ancestors().nth(2).unwrap().join("examples").join(program);
-        let mut command = Command::new(path);
+        let mut command = crate::example(program);
         command.env("XDG_STATE_HOME", home.path()).stdout(Stdio::piped()).spawn().unwrap()
     };
     let (mut publisher, mut subscriber) = (start("node_publish"), start("node_subscribe"));

@@ -1,6 +1,6 @@
 //! The two programs of the manual's page on trees, which have the form of hakuban's example for two processes.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use mainspring::object::{Exchange, WebsocketListener};
 
@@ -12,9 +12,7 @@ fn the_programs_of_the_manual_and_their_router_start_in_any_order() {
         let url = format!("ws://127.0.0.1:{}", free_port());
         let start = |program| {
             // `cargo test` builds the examples, unless it is told to run a single file.
-            let tests = std::env::current_exe().unwrap();
-            let path = tests.ancestors().nth(2).unwrap().join("examples").join(program);
-            Command::new(path).arg(&url).stdout(Stdio::piped()).spawn().unwrap()
+            crate::example(program).arg(&url).stdout(Stdio::piped()).spawn().unwrap()
         };
         let (mut _router, mut programs) = (None, Vec::new());
         for part in order {

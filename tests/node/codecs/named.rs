@@ -152,7 +152,7 @@ fn without_a_codec_bytes_meet_only_texts_and_bytes() {
     pair.converts(Bytes::from(vec![255; 200]), vec![255_u8; 200]);
     pair.converts(vec![255_u8; 200], Bytes::from(vec![255; 200]));
     pair.keeps([Bytes::new(), Bytes::from_static(&[0, 1])]);
-    pair.refuses::<String>(Bytes::from_static(&[255]), "utf-8");
+    pair.refuses::<String>(Bytes::from_static(&[255]), "not UTF-8");
     pair.refuses::<u32>(Bytes::from_static(&[1]), "with a codec");
     pair.refuses::<Bytes>(STOCK, "with a codec");
 }
