@@ -4,14 +4,17 @@
 //! |---|---|
 //! | `message`, `error`, `depth` | which types there are; why a value is refused; the limit of nesting |
 //! | `compact/` | postcard, and the shapes of types |
-//! | `tokens` | a value as tokens, by which two values are compared |
+//! | `tokens`, `digest` | a value as tokens; their digest, by which two values are compared |
 //! | `tuples` | whether a tuple with omitted fields keeps its value |
 //! | `survey`, `observed` | what a reader notes of tuples; how the reader of JSON does that |
+//! | `described/` | a value in CBOR |
 //! | `named` | the trait for codecs, postcard and JSON |
 //! | `skipping` | the fields of a journal's JSON that its type does not know |
 
 pub(crate) mod compact;
 pub(crate) mod depth;
+pub(crate) mod described;
+pub(crate) mod digest;
 pub(crate) mod error;
 pub(crate) mod message;
 pub(crate) mod named;

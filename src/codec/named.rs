@@ -3,10 +3,11 @@
 use super::compact::{self, Fit, Shape};
 #[cfg(all(feature = "journal", unix))]
 use super::compact::{Description, Findings};
+use super::digest::{ReadBack, compare};
 use super::error::{Error, Result};
 use super::message::Message;
 use super::observed;
-use super::tokens::{ReadBack, compare, tokenize};
+use super::tokens::tokenize;
 use super::tuples::{AMBIGUOUS, Likeness};
 
 pub(crate) const POSTCARD: &str = "postcard";

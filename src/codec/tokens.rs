@@ -1,14 +1,10 @@
-//! A value as a stream of tokens, and a digest of that stream to compare values that have no `PartialEq`.
-
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::mem::{discriminant, take};
+//! A value as a stream of tokens.
 
 use serde::ser::{self, Serialize, Serializer};
 
 use super::depth::Depth;
-use super::error::{Error, Result, catching};
-use super::survey::{Survey, Trial};
-use super::tuples::{self, Form, Last, Likeness, Owner, note};
+use super::error::{Error, Result};
+use super::tuples::{Last, Owner};
 
 type Name = &'static str;
 
@@ -39,7 +35,7 @@ impl From<f64> for Number {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Hash)]
+#[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Token<'a> {
     /// `None` or a unit.
     Null,
@@ -62,85 +58,13 @@ pub(crate) enum Token<'a> {
     Type(Name),
     /// Ends an element of a collection, whose order may be arbitrary. Only the digest uses it.
     Separator,
-    /// Precedes the last element of a tuple. Only [`compare`] uses it.
+    /// Precedes the last element of a tuple. Only a comparison uses it.
     Last(&'a Last),
 }
 
 /// Passes the tokens of a value to `sink`.
 pub(crate) fn tokenize<T: Serialize>(value: &T, sink: &mut dyn FnMut(Token<'_>)) -> Result {
     value.serialize(&mut Tokenizer { sink, depth: Depth::default(), owner: Owner::of(value) })
-}
-
-/// Reads a message back, as often as it is called.
-pub(crate) type ReadBack<'a, T> = &'a dyn Fn(&mut Survey) -> Result<T>;
-
-/// Compares a value with a copy that is read back, as far as their `Serialize` shows them.
-pub(crate) fn compare<T: Serialize>(original: &T, read: ReadBack<'_, T>) -> Result<Likeness> {
-    let mut survey = Survey::default();
-    let copy = read(&mut survey)?;
-
-    // Two variants of an untagged enum can have the same tokens.
-    if discriminant(original) != discriminant(&copy) {
-        return Ok(Likeness::Changed);
-    }
-    let (original, copy) = (digest(original)?, digest(&copy)?);
-    if original.hash != copy.hash {
-        return Ok(Likeness::Changed);
-    }
-
-    let read = |survey: &mut Survey| catching(|| digest(&read(survey)?));
-    let is_needed = |last: &Last, tuple| needs_filled_fields(last, tuple, &read);
-    Ok(tuples::compare(&original.tuples, &copy.tuples, survey.unfilled.get_mut(), &is_needed))
-}
-
-/// Runs the two [trials](super::survey) for a tuple that has written `last`.
-fn needs_filled_fields(last: &Last, tuple: Form, read: ReadBack<'_, Digest>) -> bool {
-    let mut shortened = Survey::with_trial(tuple, Trial::Shorten(tuple.len - 1));
-    read(&mut shortened).ok();
-    if !shortened.has_refused.get() {
-        return false;
-    }
-
-    // If the type refuses blank elements, the first trial has to do.
-    let blank = read(&mut Survey::with_trial(tuple, Trial::Blank(last.element))).ok();
-    blank.is_none_or(|blank| blank.tuples.iter().any(|it| last.may_be(it)))
-}
-
-struct Digest {
-    /// It ignores the order within collections, because two equal `HashSet`s differ in it.
-    hash: u64,
-    tuples: Vec<Last>,
-}
-
-fn digest<T: Serialize>(value: &T) -> Result<Digest> {
-    #[derive(Default)]
-    struct Level {
-        hasher: DefaultHasher,
-        /// The sum of the hashes of the elements that have ended.
-        sum: u64,
-    }
-
-    let mut level = Level::default();
-    let mut outer = Vec::new();
-    let mut tuples = Vec::new();
-    tokenize(value, &mut |token| {
-        if let Token::Last(last) = token {
-            return note(&mut tuples, *last);
-        }
-        token.hash(&mut level.hasher);
-        match token {
-            Token::Array | Token::Map => outer.push(take(&mut level)),
-            Token::Separator => {
-                level.sum = level.sum.wrapping_add(take(&mut level.hasher).finish());
-            }
-            Token::End => {
-                let inner = std::mem::replace(&mut level, outer.pop().unwrap_or_default());
-                (inner.sum, inner.hasher.finish()).hash(&mut level.hasher);
-            }
-            _ => {}
-        }
-    })?;
-    Ok(Digest { hash: level.hasher.finish(), tuples })
 }
 
 struct Tokenizer<'s> {

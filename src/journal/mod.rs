@@ -15,6 +15,7 @@
 //! | `writer/` | the thread that merges the inputs, and writes them |
 //! | `running`, `handle`, `builder` | a running journal, and its start |
 //! | `stream/` | the journal in a stream of NATS JetStream: mirrors and standbys |
+//! | `durable/` | a state machine on a journal |
 //!
 #![cfg_attr(doc, doc = links!(
     AsyncReader::progress, AsyncReader::recovered, AsyncReader::recv_by, Builder::input, Builder::last,
@@ -30,6 +31,7 @@
 
 mod backlogs;
 mod builder;
+pub mod durable;
 mod entry;
 mod error;
 mod files;

@@ -3,6 +3,9 @@
 #![cfg(all(unix, not(loom)))]
 #![expect(clippy::print_stdout, reason = "a test that fails shows the faults that it has tried")]
 
+#[expect(dead_code, reason = "the tests without a stream need more of it")]
+#[path = "../durable/bank.rs"]
+mod bank;
 #[expect(dead_code, reason = "the tests of the plain journal need more of it")]
 #[path = "../journal/disk.rs"]
 mod disk;
@@ -26,6 +29,7 @@ mod support;
 
 mod crashes;
 mod decoding;
+mod durable;
 mod histories;
 mod machine;
 mod mirrors;

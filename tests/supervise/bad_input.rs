@@ -1,11 +1,11 @@
 //! Each mistake has the outcome that the manual names, and nothing hangs.
 
 use std::future::{pending, poll_fn};
+use std::io;
 use std::panic::resume_unwind;
 use std::sync::{Arc, Barrier, mpsc};
 use std::task::Poll;
 use std::time::Duration;
-use std::io;
 
 use mainspring::supervise::Strategy::{OneForAll, OneForOne};
 use mainspring::supervise::{

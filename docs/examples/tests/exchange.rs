@@ -1,6 +1,6 @@
 //! The exchange comes back from a kill with the same book, and a recorded day replays to the same answers.
 
-#[expect(dead_code, reason = "a replay waits for no timer")]
+#[expect(dead_code, reason = "a replay asks no query")]
 #[path = "../tasks/exchange/book.rs"]
 mod book;
 #[path = "../tasks/exchange/fills.rs"]
@@ -16,10 +16,11 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 use mainspring::Seq;
-use mainspring::journal::{Postcard, Reader};
+use mainspring::journal::durable::TestMachine;
+use mainspring::journal::{Postcard, Reader, latest_snapshot, snapshot_at};
 
 /// With these, a short run has snapshots, and prunes.
-const SMALL: &str = "--no-traders --snapshot-every 100 --segment-bytes 16384";
+const SMALL: &str = "--no-traders --snapshot-every 100 --history-bytes 100000";
 
 fn program() -> Command {
     crate::example("exchange")
@@ -104,7 +105,10 @@ fn after_a_kill_the_exchange_and_its_follower_have_the_same_book() {
     });
     let book = buyer("book");
     assert!(book.starts_with("book of 110, 6: Sell 100, 7: Sell 101"), "{book}");
-    exchange.next_line_with("saved a snapshot at 100");
+    // No event tells another process of a snapshot.
+    while latest_snapshot(&folder).unwrap().unwrap().0 < Seq::new(100) {
+        assert_eq!(buyer("orders"), "your orders:");
+    }
     drop(exchange);
 
     let mut exchange = Exchange::start(folder.path());
@@ -310,10 +314,10 @@ fn a_client_is_told_of_the_fills_that_are_no_longer_kept() {
 }
 
 #[test]
-fn a_client_that_floods_is_slowed_and_gets_each_answer() {
+fn a_client_that_floods_gets_each_answer() {
     const ORDERS: usize = 30_000;
     let folder = tempfile::tempdir().unwrap();
-    let mut exchange = Exchange::with(folder.path(), "--no-traders --backlog 199");
+    let mut exchange = Exchange::with(folder.path(), "--no-traders");
     let Exchange { child, printed, address } = &mut exchange;
     let mut socket = TcpStream::connect(&*address).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
@@ -327,47 +331,50 @@ fn a_client_that_floods_is_slowed_and_gets_each_answer() {
         fills
     });
     assert_eq!(fills, ORDERS);
-
-    // The journal has never taken more than the matcher has allowed. The records of a block have one time.
-    let mut inputs =
-        Reader::<book::Input>::open(&folder, book::SCHEMA, Postcard, Seq::ZERO).unwrap();
-    let times = Vec::from_iter(std::iter::from_fn(|| Some(inputs.try_recv().unwrap()?.time)));
-    assert!(times.chunk_by(|a, b| a == b).all(|block| block.len() <= 200));
 }
 
 #[test]
 fn the_book_of_an_earlier_time_comes_from_the_snapshot_before_it() {
     let folder = tempfile::tempdir().unwrap();
-    let options = "--no-traders --snapshot-every 4 --segment-bytes 1";
-    let mut exchange = Exchange::with(folder.path(), options);
+    let exchange = Exchange::with(folder.path(), "--no-traders --snapshot-every 4");
     let mut seller = exchange.client("seller");
     let mut sell = |count| {
         (0..count).for_each(|_| assert!(seller("sell 7 3600").ends_with("rests")));
         humantime::format_rfc3339_nanos(SystemTime::now()).to_string()
     };
     let times = [2, 3, 3].map(&mut sell);
-    exchange.next_line_with("saved a snapshot at 8");
 
-    let [early, middle, late] =
-        times.map(|time| program().arg(folder.path()).args(["--at", &time]).output().unwrap());
+    let show_at = |time: &str| program().arg(folder.path()).args(["--at", time]).output().unwrap();
+    let [early, middle, late] = times.each_ref().map(|time| show_at(time));
+    assert!(early.stdout.starts_with(b"at 2: book of 2, "), "{early:?}");
     assert!(middle.stdout.starts_with(b"at 5: book of 5, 1: Sell 7, "), "{middle:?}");
     assert!(late.stdout.starts_with(b"at 8: book of 8, "), "{late:?}");
+    drop(exchange);
+
+    let options = "--no-traders --snapshot-every 1 --history-bytes 1";
+    let exchange = Exchange::with(folder.path(), options);
+    let mut seller = exchange.client("seller");
+    while snapshot_at(&folder, Seq::new(2)).unwrap().is_some() {
+        seller("book");
+    }
+    let early = show_at(&times[0]);
     assert!(!early.status.success() && early.stderr.ends_with(b" are pruned\n"), "{early:?}");
 }
 
-/// `recorded_day` is the journal of a run with the made-up traders. `answers.txt` is what its follower has printed.
+/// `recorded_day` is the bare journal of a run with the made-up traders. `answers.txt` is what its follower has printed.
 #[test]
 fn a_recorded_day_replays_to_the_same_answers() {
     let day = Path::new(env!("CARGO_MANIFEST_DIR")).join("recorded_day");
-    let mut inputs = Reader::open(&day, book::SCHEMA, Postcard, Seq::ZERO).unwrap();
-    let (mut book, mut answers) = (book::Book::default(), String::new());
+    let mut inputs = Reader::open(&day, "exchange/1", Postcard, Seq::ZERO).unwrap();
+    let (mut book, mut answers) = (TestMachine::new(book::Book::default()), String::new());
     while let Some(entry) = inputs.try_recv().unwrap() {
         let seq = entry.seq;
-        book.apply(entry, |client, line| {
+        book.apply(entry);
+        for book::Notice { client, line } in book.take_events() {
             if let book::Line::Answer(line) = line {
                 answers += &format!("follower at {seq}: {client:?}: {line}\n");
             }
-        });
+        }
     }
     assert_eq!(answers, std::fs::read_to_string(day.join("answers.txt")).unwrap());
     assert!(answers.contains("expired") && answers.contains("filled"));
@@ -414,4 +421,44 @@ fn after_a_takeover_a_client_gets_the_fills_that_it_has_missed() {
     buyer.visit(&standby.address, 1, || {}).unwrap();
     seller.visit(&standby.address, 0, || {}).unwrap();
     assert_eq!((&seller.filled, seller.missed), (&seller.orders, 5));
+}
+
+#[cfg(feature = "jetstream")]
+#[test]
+fn clients_that_retry_get_each_order_once_through_20_takeovers() {
+    if crate::nats::program().is_none() {
+        return crate::skipped::skip(&format!("the example's takeovers ({})", crate::nats::LACK));
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let folders = ["a", "b"].map(|name| folder.path().join(name));
+    let cluster = crate::nats::Cluster::start(folder.path(), 1, "").unwrap();
+    let url = cluster.url("exchange");
+    mainspring::journal::Stream::at(&url).unwrap().trust_sync().create(&folders[0], 1).unwrap();
+    let options = format!("{SMALL} --stream {url} --lease 1s");
+
+    let mut traders = ["a", "b", "c"].map(|name| Trader { name: name.into(), ..Trader::default() });
+    let mut writer = Exchange::with(&folders[0], &options);
+    for term in 1..=20 {
+        let mut standby = Exchange::spawn(&folders[term % 2], &options);
+        standby.next_line_with("stands by");
+        let Exchange { child, printed, address } = &mut writer;
+        let (answered, answers) = mpsc::channel();
+        thread::scope(|scope| {
+            scope.spawn(|| printed.for_each(drop));
+            for trader in &mut traders {
+                let (answered, address) = (answered.clone(), &*address);
+                scope.spawn(move || trader.trade(address, &answered));
+            }
+            drop(answered);
+            answers.iter().take(5 + term * 13 % 10 * 6).for_each(drop);
+            child.kill().unwrap();
+        });
+        traders.iter_mut().for_each(|trader| trader.is_in_doubt = true);
+        standby.wait_until_it_serves();
+        writer = standby;
+    }
+
+    traders.iter().for_each(|trader| trader.compare(&writer.client(&trader.name)("orders")));
+    let orders: usize = traders.iter().map(|trader| trader.orders.len()).sum();
+    assert!(orders >= 400, "{orders}");
 }

@@ -34,6 +34,8 @@ mod orders;
 mod packets;
 mod replay;
 mod restarts;
+#[cfg(all(feature = "journal", unix))]
+mod seats;
 #[cfg(feature = "websocket")]
 mod tree;
 mod web_service;

@@ -19,11 +19,11 @@ use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
 /// Sends one request over a new connection. Returns `None` if there is no answer.
-fn ask(to: SocketAddr, request: &str, body: &str) -> Option<(u16, String)> {
+pub(crate) fn ask(to: SocketAddr, request: &str, body: &str) -> Option<(u16, String)> {
     let mut stream = TcpStream::connect(to).ok()?;
     let length = body.len();
     let head = format!(
-        "{request} HTTP/1.1\r\nHost: here\r\nConnection: close\r\nContent-Length: {length}"
+        "{request} HTTP/1.1\r\nHost: here\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: {length}"
     );
     stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).ok()?;
     let mut answer = String::new();

@@ -20,6 +20,7 @@ const BY_HAND: &str = "crossbeam and a log by hand";
 #[rustfmt::skip]
 pub const HEADLINE: Summary = &[
     ("ordered",     row("`hello`",             "crossbeam-select", "the program above, as a stream")),
+    ("durable",     row(DURABLE_LONG,          "SQLite",           "calls of a state machine that survives crashes")),
     ("exchange",    row("a flood, orders/s",   BY_HAND,            "a whole exchange with a journal, in a flood")),
     ("engine",      row("`one-to-one`",        CROSSBEAM,          "a stream between two threads")),
     ("engine",      row("`ping-pong`",         CROSSBEAM,          "a round trip between two threads")),
@@ -30,6 +31,7 @@ pub const HEADLINE: Summary = &[
     ("engine",      row("`churn-shared`",      CROSSBEAM,          "a clone of a `SharedSender` for each message")),
 ];
 
+const DURABLE_LONG: &str = "1,024 callers in a long run, calls/s";
 const FEED_DELAY: &str = "1000 clients, median delay, ms";
 
 /// Each use with both kinds of sending handle, beside the same peer.

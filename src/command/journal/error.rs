@@ -34,6 +34,10 @@ pub(crate) enum Error {
     SecretFile(&'static str, io::Error),
     /// `create --max-bytes` has found no room. The text is the servers'.
     MaxBytes(String),
+    /// `snapshot` has found none, up to the number that it was given.
+    NoSnapshot(Option<u64>),
+    /// `snapshot` cannot read the snapshot of a state machine.
+    State(journal::durable::Error),
     /// `status` has found so many faults, and has printed them.
     Unhealthy(usize),
 }
@@ -93,6 +97,9 @@ impl fmt::Display for Error {
                  room of the account and of the servers. A stream whose upload has begun keeps its limit, so \
                  delete it first with `nats stream rm`"
             ),
+            Self::NoSnapshot(None) => f.write_str("the folder has no snapshot"),
+            Self::NoSnapshot(Some(at)) => write!(f, "the folder has no snapshot up to number {at}"),
+            Self::State(error) => error.fmt(f),
             Self::Unhealthy(faults) => write!(f, "the stream is not healthy; faults: {faults}"),
             Self::OtherSchema(found) => {
                 write!(f, "the journal has the schema {found}, so lines cannot be added to it")

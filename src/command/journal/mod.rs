@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `error.rs` | why a subcommand fails |
 //! | `output.rs` | what they show in the same way |
-//! | `append.rs`, `cat.rs`, `check.rs`, `copy.rs`, `prune.rs` | one subcommand each |
+//! | `append.rs`, `cat.rs`, `check.rs`, `copy.rs`, `prune.rs`, `snapshot.rs` | one subcommand each |
 //! | `stream.rs` | the options for a stream, and the wait for a mirror |
 //! | `create.rs`, `mirror.rs`, `status.rs` | the subcommands for a stream |
 //! | `monitor.rs` | a server's settings, from its monitoring address |
@@ -19,6 +19,7 @@ mod mirror;
 mod monitor;
 mod output;
 mod prune;
+mod snapshot;
 mod status;
 mod stream;
 
@@ -43,6 +44,7 @@ pub(crate) struct Args {
 enum Action {
     Append(append::Args),
     Cat(cat::Args),
+    Snapshot(snapshot::Args),
     Check(check::Args),
     Copy(copy::Args),
     Prune(prune::Args),
@@ -65,6 +67,7 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
     match &args.action {
         Action::Append(args) => append::run(args),
         Action::Cat(args) => cat::run(args),
+        Action::Snapshot(args) => snapshot::run(args),
         Action::Check(args) => check::run(args),
         Action::Copy(args) => copy::run(args),
         Action::Prune(args) => prune::run(args),

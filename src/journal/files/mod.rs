@@ -59,9 +59,7 @@ pub(super) use appender::Appender;
 pub(super) use cursor::{Cursor, Found};
 pub use disk::{Disk, DiskFile, Writes};
 pub use folder::Folder;
-#[cfg(feature = "jetstream")]
-pub(super) use folder::ThreadStart;
-pub(super) use folder::{Inventory, Lock, POLL};
+pub(super) use folder::{Inventory, Lock, POLL, ThreadStart};
 pub(super) use format::{BlockBuffer, Head, Id, Time};
 pub(super) use message_type::MessageType;
 pub(super) use recovery::Recovered;

@@ -97,6 +97,11 @@ impl Folder {
         Ok(None)
     }
 
+    /// Returns the numbers of the snapshots, the oldest first.
+    pub(in crate::journal) fn snapshots(&self) -> Result<Vec<Seq>> {
+        Ok(self.list()?.snapshots)
+    }
+
     #[cfg(feature = "jetstream")]
     pub(in crate::journal) fn has_snapshot_from(&self, seq: Seq) -> Result<bool> {
         Ok(self.list()?.snapshots.last() >= Some(&seq))
@@ -109,6 +114,23 @@ impl Folder {
             return Ok(None);
         };
         self.open_file(&snapshot_name(newest))?.map(|file| file.size()).transpose()
+    }
+
+    /// Returns the number of each snapshot, and the bytes that a prune up to it would leave. The oldest comes first.
+    pub(in crate::journal) fn sizes_after_prunes(&self) -> Result<Vec<(Seq, u64)>> {
+        let size_of = |name: String| self.open_file(&name)?.map_or(Ok(0), |file| file.size());
+        let Listing { snapshots, mut segments, .. } = self.list()?;
+        let (mut sizes, mut bytes, mut first_kept) = (Vec::new(), 0, Seq::MAX);
+        for seq in snapshots.into_iter().rev() {
+            bytes += size_of(snapshot_name(seq))?;
+            while let Some(after) = segments.pop_if(|_| first_kept > seq) {
+                bytes += size_of(segment_name(after))?;
+                first_kept = after;
+            }
+            sizes.push((seq, bytes));
+        }
+        sizes.reverse();
+        Ok(sizes)
     }
 
     /// Fails if another journal has taken the place of this one.

@@ -34,6 +34,9 @@ pub(in crate::journal) trait Upstream: Send + Sync {
     /// Whether a new segment would let a later purge free much space. An error counts as that of a change.
     fn wants_segment(&self) -> Result<bool>;
 
+    /// Returns how many bytes the stream can hold, if it has a limit. An error counts as that of a change.
+    fn bytes_max(&self) -> Result<Option<u64>>;
+
     /// Returns how many bytes one message can hold.
     fn piece_bytes(&self) -> usize;
 

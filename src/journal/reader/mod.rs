@@ -300,6 +300,11 @@ impl<T: 'static> Reader<T> {
         self.cursor.schema()
     }
 
+    /// Returns the stored bytes of the entries that were returned.
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Counts the last entry as applied. Returns whether the current block has a further one.
     #[inline]
     fn begin_call(&self) -> bool {

@@ -258,6 +258,14 @@ impl Upstream for Claim {
         Ok(state.overhead_max.is_some_and(|max| state.overhead > max))
     }
 
+    fn bytes_max(&self) -> Result<Option<u64>> {
+        let mut state = self.tenure.state.lock();
+        state.check()?;
+        let Chain { link, token, .. } = &mut state.chain;
+        let info = link.retry(|link| link.info(*token));
+        info.map(|info| info.bytes_max).map_err(|error| state.fail(error))
+    }
+
     fn piece_bytes(&self) -> usize {
         self.tenure.state.lock().chain.piece_bytes()
     }

@@ -193,6 +193,15 @@ impl Mirror {
         schema: &str,
         codec: impl Codec<T>,
     ) -> Result<Builder<T>> {
+        self.open_journal(schema, codec)
+    }
+
+    /// See [`into_journal`](Self::into_journal).
+    pub(in crate::journal) fn open_journal<T: Send + 'static>(
+        &self,
+        schema: &str,
+        codec: impl Codec<T>,
+    ) -> Result<Builder<T>> {
         self.folder.clone().open_by(schema, codec, |folder, schema| {
             self.control.lock().name.get_or_insert_with(Self::default_name);
             block_on(self.claimed())?;
@@ -214,11 +223,15 @@ impl Mirror {
     ///
     /// The error that has ended the mirror, also long before the call.
     pub fn close(&self) -> Result<Seq> {
-        self.control.lock().is_closed = true;
+        self.request_close();
         let end = block_on(self.shared.clone().ended());
         let handover = self.control.lock().handover.take();
         drop(handover);
         end
+    }
+
+    pub(in crate::journal) fn request_close(&self) {
+        self.control.lock().is_closed = true;
     }
 }
 
@@ -258,7 +271,7 @@ impl Drop for Mirror {
             std::mem::forget(self.control.clone());
         } else if thread::current().id() == self.thread.id() {
             // A waker can own the handle. The thread must not wait for itself.
-            self.control.lock().is_closed = true;
+            self.request_close();
         } else {
             self.close().ok();
         }

@@ -13,14 +13,15 @@
 //! A close is a message in the order. The members among the inputs stay in their groups until the thread has stopped
 //! reading. If they left one after the other, the journal could lack a broadcast in front of a recorded one.
 //!
-//! `gathering` decides when a block ends.
+//! `gathering` decides when a block ends. With an `applier`, the thread also applies each block that it has stored.
 
+mod applier;
 mod gathering;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use super::backlogs::Added;
 use super::entry::{RECORD_BYTES_MAX, Record};
@@ -35,6 +36,8 @@ use crate::engine::{Missing, now};
 use crate::sync::drop_catching;
 use crate::{Event, Merge, Notice, RecvTimeoutError, Seq, StageEnded, TryRecvError};
 use gathering::Gathering;
+
+pub(super) use applier::{Admission, Applier};
 
 /// The messages that are taken between two looks at the clock.
 const BATCH_MAX: usize = 1024;
@@ -95,6 +98,11 @@ pub(super) struct Writer<T> {
     undeclared: Option<Seq>,
     /// The messages that have become gaps since the last declaration, each behind the id of its input.
     refused: Vec<(u64, Seq)>,
+    applier: Option<Box<dyn Applier<T>>>,
+    /// When the applier needs a record, unless the tick for that is requested.
+    tick_at: Option<SystemTime>,
+    /// The last message that the applier has answered without a record, unless the inputs were told of it.
+    skipped: Option<Seq>,
     /// The program's inputs that have not ended.
     open_inputs: usize,
     is_close_requested: bool,
@@ -110,8 +118,12 @@ impl<T: Send + 'static> Writer<T> {
         settings: Settings,
         appender: Appender,
         origins: Vec<Origin>,
+        applier: Option<Box<dyn Applier<T>>>,
     ) -> Self {
         Self {
+            tick_at: applier.as_ref().and_then(|it| it.tick_at()),
+            applier,
+            skipped: None,
             block: BlockBuffer::after(appender.head().last),
             block_bytes_max: appender.block_bytes_max(),
             encoded: Vec::new(),
@@ -156,13 +168,18 @@ impl<T: Send + 'static> Writer<T> {
         if let Some(Err(error)) = self.appender.take().map(Appender::finish) {
             self.fail(error);
         }
-        if let Some(upstream) = upstream {
+        // The owner of an applier saves a last snapshot, and releases the stream itself.
+        if let Some(upstream) = upstream.filter(|_| self.applier.is_none()) {
             upstream.release();
         }
 
         // The process may end as soon as it learns of the end.
         drop(std::mem::take(&mut self.slow_syncs));
         let end = self.end.take().unwrap_or(Ok(()));
+        if let Some(mut applier) = self.applier.take() {
+            applier.end(&end);
+            drop_catching(applier, &mut None);
+        }
         if let Err(error) = &end {
             log!(ERROR, cause = error; "the journal has ended");
             inputs.end_early(self.unstored);
@@ -175,7 +192,9 @@ impl<T: Send + 'static> Writer<T> {
 
     /// Tells the inputs what is on the disk by now.
     fn declare(&mut self, inputs: &mut Merge<Input<T>>) {
-        if let Some(last) = self.undeclared.take() {
+        // A skipped message may repeat one of the open block, or of a block that is lost.
+        let skipped = self.skipped.take_if(|_| !self.block.has_records());
+        if let Some(last) = self.undeclared.take().max(skipped) {
             self.refused.drain(..).for_each(|(input, seq)| inputs.refuse(input, seq));
             inputs.declare_stored(last);
         }
@@ -190,16 +209,18 @@ impl<T: Send + 'static> Writer<T> {
             let max @ 1.. = self.allowance().min(BATCH_MAX as u64) as usize else { return };
             let may_park = self.settings.poll.is_none();
             let waits = may_park && !self.block.has_records();
-            let take = |seq, input| self.take(seq, &input);
-            let taken = if waits {
-                // A reader can set a limit during the wait. So this takes only enough to tell a single message.
-                inputs.handle_batch(max.min(2), take).map_err(TryRecvError::from)
-            } else if let Some(time) = refill.take() {
+            let timeout = if waits { self.time_to_tick() } else { refill.take() };
+            // A reader can set a limit during the wait. So a wait takes only enough to tell a single message.
+            let max = if waits { max.min(2) } else { max };
+            let take = |seq, input| self.take(seq, input);
+            let taken = if let Some(time) = timeout {
                 inputs.handle_batch_timeout(max, time, take).map_err(|error| match error {
                     RecvTimeoutError::Timeout => TryRecvError::Empty,
                     RecvTimeoutError::Closed => TryRecvError::Closed,
                     RecvTimeoutError::Notice => TryRecvError::Notice,
                 })
+            } else if waits {
+                inputs.handle_batch(max, take).map_err(TryRecvError::from)
             } else {
                 inputs.try_handle_batch(max, take)
             };
@@ -209,7 +230,7 @@ impl<T: Send + 'static> Writer<T> {
                 Ok(_) => {}
                 Err(TryRecvError::Notice) => match inputs.try_recv_event() {
                     Ok(Event::Notice(seq, notice)) => self.take_notice(seq, &notice),
-                    Ok(Event::Message(seq, input)) => self.take(seq, &input),
+                    Ok(Event::Message(seq, input)) => self.take(seq, input),
                     Ok(Event::Clock(_)) | Err(_) => {}
                 },
                 Err(TryRecvError::Empty) if self.block.has_records() => {
@@ -218,6 +239,7 @@ impl<T: Send + 'static> Writer<T> {
                         return;
                     }
                 }
+                Err(TryRecvError::Empty) if may_park => {}
                 // The handle unparks the thread for a close.
                 Err(TryRecvError::Empty) => {
                     thread::park_timeout(self.settings.poll.unwrap_or_default());
@@ -238,6 +260,13 @@ impl<T: Send + 'static> Writer<T> {
         }
     }
 
+    /// Requests the applier's tick if that is due. Otherwise returns when to look again, if there is one.
+    fn time_to_tick(&mut self) -> Option<Duration> {
+        let time_left = self.shared.request_tick_at(self.tick_at?);
+        self.tick_at = time_left.and(self.tick_at);
+        time_left
+    }
+
     /// Returns how many records the readers allow. While the block is empty, waits until they allow one.
     fn allowance(&self) -> u64 {
         let (backlogs, records) = (&self.shared.backlogs, self.stats.records);
@@ -248,12 +277,15 @@ impl<T: Send + 'static> Writer<T> {
         }
     }
 
-    #[inline]
-    fn take(&mut self, seq: Seq, input: &Input<T>) {
+    #[inline(always)]
+    fn take(&mut self, seq: Seq, input: Input<T>) {
         self.unstored += u64::from(matches!(input, Input::Message(..)));
         match input {
             _ if self.end.is_some() => {}
-            Input::Message(message, origin) => self.add_message(seq, message, *origin),
+            Input::Message(message, origin) if self.applier.is_some() => {
+                self.add_for_applier(seq, message, origin);
+            }
+            Input::Message(ref message, origin) => self.add_message(seq, message, origin),
             Input::Request(Request::Tick) => {
                 self.ticks += 1;
                 self.add(seq, Record::Tick);
@@ -278,23 +310,66 @@ impl<T: Send + 'static> Writer<T> {
 
     #[inline]
     fn add_message(&mut self, seq: Seq, message: &T, origin: usize) {
-        self.encoded.clear();
-        if let Err(source) = self.codec.encode(message, &mut self.encoded) {
-            return self.refuse(seq, origin, Error::Codec { seq, source: source.into() });
-        }
-        if self.encoded.len() > RECORD_BYTES_MAX.min(self.block_bytes_max) {
-            return self.refuse(seq, origin, Error::TooLarge { seq, bytes: self.encoded.len() });
-        }
-        if !self.messages.is_settled()
-            && let Err(cause) = self.cover(seq)
-        {
-            return self.refuse(seq, origin, cause);
-        }
-        if self.make_room(seq, self.encoded.len()) {
-            self.messages_in_block += 1;
-            self.block.push(seq, Record::Message(&self.encoded));
+        if let Err(cause) = self.encode(seq, message) {
+            self.refuse(seq, origin, cause);
+        } else if self.push_encoded(seq) {
             self.count_record();
         }
+    }
+
+    #[inline(never)]
+    fn add_for_applier(&mut self, seq: Seq, mut message: T, origin: usize) {
+        let copy = match self.applier().admit(seq, &mut message) {
+            Admission::Record => self.encode(seq, &message).and_then(|()| {
+                let copy = self.codec.decode(&self.encoded);
+                copy.map_err(|source| Error::Codec { seq, source: source.into() })
+            }),
+            Admission::Answered => return self.skip(seq),
+            Admission::Refused(cause) => Err(cause),
+        };
+        match copy {
+            Ok(copy) if self.push_encoded(seq) => {
+                self.applier().keep(seq, Record::Message(copy), Some(message));
+                self.count_record();
+            }
+            Ok(_) => {}
+            Err(cause) if self.applier().refuse(message, &cause) => self.skip(seq),
+            Err(cause) => self.refuse(seq, origin, cause),
+        }
+    }
+
+    fn applier(&mut self) -> &mut dyn Applier<T> {
+        self.applier.as_deref_mut().expect("the caller has checked for it")
+    }
+
+    /// Goes on without a record for a message.
+    fn skip(&mut self, seq: Seq) {
+        self.unstored -= 1;
+        self.skipped = Some(seq);
+    }
+
+    /// Fills `encoded`, or returns why the message is refused.
+    #[inline]
+    fn encode(&mut self, seq: Seq, message: &T) -> Result {
+        self.encoded.clear();
+        if let Err(source) = self.codec.encode(message, &mut self.encoded) {
+            return Err(Error::Codec { seq, source: source.into() });
+        }
+        if self.encoded.len() > RECORD_BYTES_MAX.min(self.block_bytes_max) {
+            return Err(Error::TooLarge { seq, bytes: self.encoded.len() });
+        }
+        if self.messages.is_settled() { Ok(()) } else { self.cover(seq) }
+    }
+
+    /// Adds the encoded message to the block. False if the writer has ended.
+    #[inline]
+    fn push_encoded(&mut self, seq: Seq) -> bool {
+        let has_room = self.make_room(seq, self.encoded.len());
+        if has_room {
+            self.messages_in_block += 1;
+            self.block.push(seq, Record::Message(&self.encoded));
+        }
+        has_room
     }
 
     /// Stores a larger shape if the encoded message needs one. Fails if no shape can describe the message.
@@ -345,6 +420,10 @@ impl<T: Send + 'static> Writer<T> {
     /// Adds a tick or a gap.
     fn add(&mut self, seq: Seq, record: Record<&[u8]>) {
         if self.make_room(seq, 0) {
+            if let Some(applier) = &mut self.applier {
+                let missed = if let Record::Gap(missed) = record { Some(missed) } else { None };
+                applier.keep(seq, missed.map_or(Record::Tick, Record::Gap), None);
+            }
             self.stats.gaps += u64::from(matches!(record, Record::Gap(_)));
             self.block.push(seq, record);
             self.count_record();
@@ -397,6 +476,14 @@ impl<T: Send + 'static> Writer<T> {
         let records = stats.records - std::mem::replace(&mut self.published, stats.records);
         self.shared.publish(appender.head(), stats, Added { records, since: time.into() });
         self.slow_syncs.note(synced, ended);
+
+        if let Some(applier) = &mut self.applier {
+            let applied = applier.apply_block(time, synced.bytes);
+            self.tick_at = applier.tick_at();
+            if let Err(error) = applied {
+                self.fail(error);
+            }
+        }
     }
 
     /// Ends the writer with an error, unless it has one.

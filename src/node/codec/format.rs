@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::described;
 use crate::base::varint;
 use crate::codec::compact::{self, Fit, Shape};
+use crate::codec::described;
+use crate::codec::digest::compare;
 use crate::codec::error::{Error, Result, catching};
 use crate::codec::message::Message;
 use crate::codec::named::{Codec, Postcard};
-use crate::codec::tokens::compare;
 use crate::codec::tuples::{AMBIGUOUS, Likeness};
 
 /// The first byte of an automatic message in postcard.

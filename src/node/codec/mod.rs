@@ -2,18 +2,16 @@
 //!
 //! The two ends of a link exchange offers, and each derives its format from both. Without a named codec, a message is
 //! in postcard if it fits a shape that both ends have, and in CBOR otherwise. `docs/wire.md` has the bytes.
-//! Postcard, JSON and the shapes are in `src/codec`.
+//! Postcard, CBOR, JSON and the shapes are in `src/codec`.
 //!
 //! | File | Subject |
 //! |---|---|
-//! | `described/` | a value in CBOR |
 //! | `format`, `agreement` | one end of a link; how the ends choose |
 //! | `decoding` | what a test and the fuzzer check for any bytes |
 
 mod agreement;
 #[cfg(test)]
 mod decoding;
-mod described;
 mod format;
 
 pub(super) use agreement::{Agreed, AnyEncoding, Encoding, Offer};

@@ -4,15 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use mainspring::Seq;
-use mainspring::journal::{Entry, Record, Timers};
+use mainspring::journal::Timers;
+use mainspring::journal::durable::{Context, StateMachine};
 use serde::{Deserialize, Serialize};
 
 use super::fills::{Fill, Fills};
 
-/// Names the encoding of [`Input`] and of [`Book`]. Only a variant at the end, and a default field of
-/// the book, can be added without a new name.
-pub(crate) const SCHEMA: &str = "exchange/1";
 /// For so many of its highest ids, a client gets its answer again.
 const ANSWERS_KEPT: usize = 16;
 
@@ -47,7 +44,14 @@ pub(crate) enum Side {
     Sell,
 }
 
-/// What a client is told.
+/// What a client is told. Answers are events as well, so that each client gets all its lines in one order.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Notice {
+    pub(crate) client: String,
+    pub(crate) line: Line,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Line {
     Answer(String),
     Fill(Fill),
@@ -73,30 +77,57 @@ impl Order {
 pub(crate) struct Book {
     orders: BTreeMap<u64, Order>,
     expiry: Timers<u64>,
-    /// The answers by client and id. They are part of the state, so a retry is also known after a restart.
-    #[serde(default)]
+    /// The answers by client and id. Unlike a call with a key, a retry is answered in the order of the notices.
     answers: BTreeMap<String, BTreeMap<u64, String>>,
-    #[serde(default)]
     fills: BTreeMap<String, Fills>,
-    #[serde(skip)]
     fills_kept: u16,
     /// The ranks of the orders of each side.
-    #[serde(skip)]
     queues: [BTreeSet<(u32, u64)>; 2],
+    last_notice: u64,
+}
+
+impl StateMachine for Book {
+    const SCHEMA: &str = "exchange/1";
+    type Input = Input;
+    type Output = ();
+    type Event = Notice;
+
+    fn apply(&mut self, Input { client, request }: Input, cx: &mut Context<Self>) {
+        let mut filled = None;
+        let answer = self.answer(&client, request, cx, &mut filled);
+        self.tell(cx, &client, Line::Answer(answer));
+        if let Some((id, Order { client: maker, price, .. })) = filled {
+            self.tell(cx, &maker, Line::Answer(format!("order {id} filled at {price}")));
+            for (client, order) in [(client, cx.seq().get()), (maker, id)] {
+                let fill = self.fills.entry(client.clone()).or_default().add(
+                    order,
+                    price,
+                    self.fills_kept.into(),
+                );
+                self.tell(cx, &client, Line::Fill(fill));
+            }
+        }
+    }
+
+    fn next_timer(&self) -> Option<SystemTime> {
+        self.expiry.first()
+    }
+
+    fn on_timer(&mut self, cx: &mut Context<Self>) {
+        while let Some(id) = self.expiry.take_due(cx.time()) {
+            let client = self.remove(id).client;
+            self.tell(cx, &client, Line::Answer(format!("order {id} expired")));
+        }
+    }
 }
 
 impl Book {
-    /// Adds what a snapshot does not have.
-    pub(crate) fn prepared(mut self, fills_kept: u16) -> Self {
-        for (id, order) in &self.orders {
-            self.queues[order.side as usize].insert(order.rank(*id));
-        }
-        Self { fills_kept, ..self }
+    pub(crate) fn new(fills_kept: u16) -> Self {
+        Self { fills_kept, ..Self::default() }
     }
 
-    /// Returns when the next order expires.
-    pub(crate) fn next_expiry(&self) -> Option<SystemTime> {
-        self.expiry.first()
+    pub(crate) fn last_notice(&self) -> u64 {
+        self.last_notice
     }
 
     /// Returns a line with the resting orders of a client.
@@ -111,24 +142,8 @@ impl Book {
         self.fills.get(client).unwrap_or(&none).lines_after(seen)
     }
 
-    /// Applies an entry. `tell` gets a client's name and a line for it.
-    pub(crate) fn apply(&mut self, entry: Entry<Input>, mut tell: impl FnMut(&str, Line)) {
-        while let Some(id) = self.expiry.take_due(entry.time) {
-            tell(&self.remove(id).client, Line::Answer(format!("order {id} expired")));
-        }
-        // A tick has only moved the time. The inputs never skip, so there is no gap.
-        let Record::Message(Input { client, request }) = entry.record else { return };
-
-        let mut filled = None;
-        let answer = self.answer(&client, request, (entry.seq, entry.time), &mut filled);
-        tell(&client, Line::Answer(answer));
-        if let Some((id, Order { client: maker, price, .. })) = filled {
-            tell(&maker, Line::Answer(format!("order {id} filled at {price}")));
-            for (client, order) in [(client, entry.seq.get()), (maker, id)] {
-                let fills = self.fills.entry(client.clone()).or_default();
-                tell(&client, Line::Fill(fills.add(order, price, self.fills_kept.into())));
-            }
-        }
+    fn tell(&mut self, cx: &mut Context<Self>, client: &str, line: Line) {
+        self.last_notice = cx.emit(Notice { client: client.into(), line });
     }
 
     /// Applies a request, and returns its answer. `filled` gets the resting order that it takes, with its id.
@@ -136,17 +151,17 @@ impl Book {
         &mut self,
         client: &str,
         request: Request,
-        (seq, time): (Seq, SystemTime),
+        cx: &Context<Self>,
         filled: &mut Option<(u64, Order)>,
     ) -> String {
         match request {
             Request::Place { side, price, life_ms } => {
-                let (id, order) = (seq.get(), Order { client: client.into(), side, price });
+                let (id, order) = (cx.seq().get(), Order { client: client.into(), side, price });
                 if let Some((resting, price)) = self.best_match(&order) {
                     *filled = Some((resting, self.remove(resting)));
                     return format!("order {id} filled at {price}");
                 }
-                self.expiry.set(id, time + Duration::from_millis(life_ms.into()));
+                self.expiry.set(id, cx.time() + Duration::from_millis(life_ms.into()));
                 self.queues[side as usize].insert(order.rank(id));
                 self.orders.insert(id, order);
                 format!("order {id} rests")
@@ -160,8 +175,7 @@ impl Book {
             }
             Request::ShowBook => self.to_string(),
             Request::Once { id, request } => self.known_answer(client, id).unwrap_or_else(|| {
-                let answer =
-                    format!("{id}: {}", self.answer(client, *request, (seq, time), filled));
+                let answer = format!("{id}: {}", self.answer(client, *request, cx, filled));
                 self.remember(client, id, answer.clone());
                 answer
             }),

@@ -1,21 +1,17 @@
-//! A small exchange that survives `kill -9`: gateways, a matcher with orders that expire, snapshots, and a second
-//! process that follows.
+//! A small exchange that survives `kill -9`: gateways, a book with orders that expire, and a second process that follows.
 //!
 //! ```text
-//!   clients ──▶ gateways ──▶ journal ──▶ matcher ──▶ gateways ──▶ clients
-//!                               ├──────▶ snapshots
-//!                               └──────▶ follower, in another process
+//!   clients ──▶ gateways ──▶ Durable<Book> ──▶ events ──▶ gateways ──▶ clients
+//!                                 └──▶ its folder ──▶ follower, in another process
 //! ```
 //!
 //! `cargo run --example exchange --features journal` starts all of it, with two made-up traders. Kill it, and run it
 //! again: it prints the book that it had. `nc` makes you a client; [`gateway`] has the lines.
 //!
-//! The matcher reads its inputs from the journal, so an answer means that the request is on the disk. Recovery is the
-//! same loop, and so are the snapshots, the follower, and `--at`, which prints the book of an earlier time. Clients are
-//! served only after the recovery. If they send more than the matcher can apply, the journal makes them wait. Ctrl-C
-//! closes the journal: all that was stored is then applied and answered, and a last snapshot is saved.
+//! An answer means that the request is on the disk. Clients that send more than the book can apply have to wait. After
+//! Ctrl-C, all that was stored is applied and answered, and a last snapshot is saved.
 //!
-//! With `--features jetstream`, a second process can take over. `standby` has its start, and `failover` shows it.
+//! With `--features jetstream`, a second process can take over. `failover` shows it.
 
 #![expect(clippy::print_stdout, reason = "an example")]
 
@@ -24,7 +20,6 @@ mod book;
 mod failover;
 mod fills;
 mod gateway;
-mod matcher;
 #[cfg(feature = "jetstream")]
 #[path = "../../../../tests/support/nats.rs"]
 mod nats;
@@ -32,45 +27,33 @@ mod options;
 #[cfg(feature = "jetstream")]
 #[path = "../../../../tests/support/ports.rs"]
 mod ports;
-mod snapshots;
-#[cfg(feature = "jetstream")]
-mod standby;
 
 use std::io::Write;
 use std::net::SocketAddr;
-use std::pin::pin;
-use std::process::{Command, ExitCode, Stdio};
-use std::sync::Arc;
+use std::process::{self, Command, ExitCode, Stdio};
 use std::time::{Duration, SystemTime};
 use std::{env, io};
 
-use mainspring::journal::{self, Journal, Postcard, Reader, latest_snapshot, seq_before};
-use mainspring::{Engine, Seq};
+use mainspring::Seq;
+use mainspring::journal::durable::{Durable, Error, Replay};
+use mainspring::journal::{self, Role};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
 
-use book::{Book, Input, Line, SCHEMA};
-use gateway::Gateway;
+use book::{Book, Line, Notice};
 use options::{Mode, Options, USAGE};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// The requests that wait for the journal, of all clients together.
-const CAPACITY: usize = 4096;
-/// A request can bring its client its answer, the notice of its own resting order, and two fills.
-const LINES_PER_REQUEST: usize = 4;
+const WEEK: Duration = Duration::from_hours(7 * 24);
 
 fn main() -> ExitCode {
-    let result = Options::parse(env::args().skip(1)).and_then(|options| match &options.mode {
+    let result = Options::parse(env::args().skip(1)).and_then(|options| match options.mode {
         Mode::Help => Ok(writeln!(io::stdout(), "{USAGE}")?),
         Mode::Serve => run(&options),
-        Mode::Follow => follow(&options),
-        Mode::ShowAt(time) => show_at(&options, *time),
-        #[cfg(feature = "jetstream")]
-        Mode::StandBy(url) => standby::run(&options, url),
+        Mode::Follow(after) => follow(&options.folder, after),
+        Mode::ShowAt(time) => show_at(&options.folder, time),
         #[cfg(feature = "jetstream")]
         Mode::Failover => failover::show(),
         #[cfg(feature = "jetstream")]
@@ -81,82 +64,59 @@ fn main() -> ExitCode {
         .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
-#[tokio::main]
-async fn run(options: &Options) -> Result {
-    let journal = Journal::open(&options.folder, SCHEMA, Postcard)?;
-    serve(journal, snapshots::load(options, Seq::MAX)?, options).await
+fn open(options: &Options) -> Result<Durable<Book>> {
+    let fills_kept = options.fills_kept;
+    let builder = Durable::builder(&options.folder, move || Book::new(fills_kept))
+        .snapshot_every(options.snapshot_every)
+        .history(WEEK, options.history_bytes);
+    #[cfg(feature = "jetstream")]
+    if let Some(url) = &options.stream {
+        let book = builder.stream(journal::Stream::at(url)?.lease(options.lease)).open()?;
+        print_line(format!("process {} stands by", process::id()));
+        return Ok(book);
+    }
+    Ok(builder.open()?)
 }
 
-/// Serves clients as the journal's writer. The book has all entries up to `applied`.
-async fn serve(
-    journal: journal::Builder<Input>,
-    (applied, book): (Seq, Book),
-    options: &Options,
-) -> Result {
-    let journal = journal.segment_bytes(options.segment_bytes);
-    let recovered = journal.last();
-    let engine = Engine::builder().capacity(CAPACITY).start_after(recovered).build()?;
-    let (requests, input) = engine.channel();
-    let journal = Arc::new(journal.input(input, |it| it).start(&engine)?);
-    let entries = journal.read_after(applied)?.name("matcher");
-    let entries = entries.limit_backlog(options.backlog.into())?.into_async()?;
-    let saved = latest_snapshot(&options.folder)?.map_or(Seq::ZERO, |(seq, _)| seq);
+#[tokio::main]
+async fn run(options: &Options) -> Result {
+    let book = open(options)?;
+    for kind in [SignalKind::interrupt(), SignalKind::terminate()] {
+        let (mut signal, book) = (signal(kind)?, book.clone());
+        tokio::spawn(async move {
+            signal.recv().await;
+            book.close_async().await
+        });
+    }
 
-    let (mut interrupt, mut terminate) =
-        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    // A writer that has lost its lease stands by again.
+    while book.wait_for_role_async(Role::Writer).await.is_ok() {
+        serve(&book, options).await?;
+    }
+    print_line(format!("stopped at {}", book.close_async().await?));
+    Ok(())
+}
+
+/// Serves clients for as long as this process is the writer.
+async fn serve(book: &Durable<Book>, options: &Options) -> Result {
     let listener = TcpListener::bind(&options.address).await?;
     let (address, folder) = (listener.local_addr()?, options.folder.as_str());
-    println!("process {} serves {address}; its journal is {folder}", std::process::id());
+    print_line(format!("process {} serves {address}; its journal is {folder}", process::id()));
+    let stats = book.stats();
+    let (last, saved) = (stats.applied, stats.journal.snapshot.unwrap_or_default());
+    if let Ok(orders) = book.read_async(Book::to_string).await {
+        print_line(format!("recovered up to {last}, from a snapshot at {saved}: {orders}"));
+    }
+
     // The follower ends when its input closes, and so with this process.
     let mut follower = Command::new(env::current_exe()?);
-    let mut follower = follower.args([folder, "--follow"]).stdin(Stdio::piped()).spawn()?;
+    let mut follower =
+        follower.args([folder, "--follow", &last.to_string()]).stdin(Stdio::piped()).spawn()?;
     for side in ["buy", "sell"].into_iter().filter(|_| options.has_traders) {
         tokio::spawn(trade(address, side));
     }
-
-    let saving = spawn_blocking({
-        let (journal, book, every) = (journal.clone(), book.clone(), options.snapshot_every);
-        move || {
-            let result = snapshots::run(&journal, (applied, book), saved, every);
-            result.inspect_err(|error| eprintln!("no further snapshots: {error}"))
-        }
-    });
-
-    let (matcher, calls) = mpsc::channel(64);
-    let gateway =
-        Gateway { requests: requests.into_shared(), matcher, applied: entries.progress() };
-    let recovery = entries.recovered();
-    let serving = async {
-        // Until then, the book is older than what the clients were told.
-        recovery.await.ok()?;
-        let book = gateway.ask(|book, _| book.to_string()).await?;
-        print_line(format!("recovered up to {recovered}, from a snapshot at {saved}: {book}"));
-        gateway.accept(listener).await;
-        Some(())
-    };
-    // A client that reads its lines is never disconnected for the answers to its own requests.
-    let unanswered_max = 2 * CAPACITY + options.backlog as usize;
-    let unread_max = LINES_PER_REQUEST * unanswered_max + usize::from(options.fills_kept);
-    let mut matching = pin!(matcher::run(entries, book, calls, unread_max));
-    let matching_until_stopped = async {
-        tokio::select! {
-            failed = &mut matching => return failed,
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-        journal.close_async().await.ok();
-        // The matcher gets the rest of the entries, and then the journal's end or its error.
-        matching.await
-    };
-    let (matched, _) = tokio::join!(matching_until_stopped, serving);
-
-    // A matcher that has failed has not closed the journal.
-    journal.close_async().await.ok();
-    let last_snapshot = saving.await;
+    gateway::accept(listener, book).await;
     follower.wait()?;
-    let last = matched?;
-    last_snapshot??;
-    print_line(format!("stopped at {last}"));
     Ok(())
 }
 
@@ -166,45 +126,39 @@ fn print_line(mut line: String) {
     print!("{line}");
 }
 
-/// Prints the book as it was just before a time. The records since the snapshot before that must not be pruned.
-fn show_at(options: &Options, time: SystemTime) -> Result {
-    let last = seq_before(&options.folder, time)?;
-    let (saved, mut book) = snapshots::load(options, last)?;
-    let mut inputs = Reader::open(&options.folder, SCHEMA, Postcard, saved)?;
-    while inputs.position() < last
-        && let Some(entry) = inputs.try_recv()?
-    {
-        book.apply(entry, |_, _| {});
-    }
-    print_line(format!("at {last}: {book}"));
+/// Prints the book as it was just before a time.
+fn show_at(folder: &str, time: SystemTime) -> Result {
+    let copy = Replay::<Book>::open_at(folder, time)?;
+    print_line(format!("at {}: {}", copy.position(), copy.state()));
     Ok(())
 }
 
 /// Keeps a copy of the book, and prints what each client is told.
-fn follow(options: &Options) -> Result {
+fn follow(folder: &str, after: Seq) -> Result {
     // This only ties the process to its parent.
     std::thread::spawn(|| {
         io::copy(&mut io::stdin(), &mut io::sink()).ok();
-        std::process::exit(0)
+        process::exit(0)
     });
+    let mut copy = Replay::open(folder, after);
     loop {
-        let (saved, mut book) = snapshots::load(options, Seq::MAX)?;
-        let mut copy = || -> std::result::Result<(), journal::Error> {
-            let mut inputs = Reader::open(&options.folder, SCHEMA, Postcard, saved)?;
-            while let Some(entry) = inputs.recv()? {
-                let seq = entry.seq;
-                book.apply(entry, |client, line| {
-                    if let Line::Answer(line) = line {
-                        print_line(format!("follower at {seq}: {client:?}: {line}"));
-                    }
-                });
+        match copy.and_then(print_answers) {
+            // A follower that has fallen behind the pruning goes on at the present.
+            Err(Error::Journal(journal::Error::Pruned { .. })) => {
+                copy = Replay::open_at(folder, SystemTime::now());
             }
-            Ok(())
-        };
-        // A follower that has fallen behind the pruning begins again at the newest snapshot.
-        match copy() {
-            Err(journal::Error::Pruned { .. }) => {}
             end => return Ok(end?),
+        }
+    }
+}
+
+fn print_answers(mut copy: Replay<Book>) -> std::result::Result<(), Error> {
+    loop {
+        let step = copy.recv()?;
+        for (_, Notice { client, line }) in step.events {
+            if let Line::Answer(line) = line {
+                print_line(format!("follower at {}: {client:?}: {line}", step.seq));
+            }
         }
     }
 }

@@ -1,15 +1,16 @@
 //! Gives the tokens of a message to a type, and refuses each conversion that would change a value.
 
+use serde::Serialize;
 use serde::de::value::SeqDeserializer;
 use serde::de::{
-    self, Deserialize, DeserializeSeed, Deserializer, IntoDeserializer, Unexpected, Visitor,
+    self, Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer,
+    Unexpected, Visitor,
 };
 
 use super::audit::{Audit, no_known_field};
 use super::cbor::{Input, malformed};
 use crate::codec::depth::{Depth, on_large_stack};
 use crate::codec::error::{Error, Result};
-use crate::codec::message::Message;
 use crate::codec::survey::Survey;
 use crate::codec::tokens::{Number, Token};
 use crate::codec::tuples::Kind;
@@ -22,20 +23,45 @@ type Names = &'static [&'static str];
 /// without calling the reader, so [`Depth`] cannot measure that stack.
 const SHALLOW_LEVELS_MAX: usize = 16;
 
-pub(in crate::node::codec) fn read<T: Message>(bytes: &[u8]) -> Result<T> {
+/// What the reader can return.
+pub(crate) trait Value: Serialize + DeserializeOwned + Send {}
+
+impl<T: Serialize + DeserializeOwned + Send> Value for T {}
+
+/// What becomes of a field that the type neither reads nor writes.
+#[derive(Clone, Copy, PartialEq)]
+enum UnknownFields {
+    Skipped,
+    Refused,
+}
+
+pub(crate) fn read<T: Value>(bytes: &[u8]) -> Result<T> {
     read_back(bytes, &mut Survey::default())
 }
 
 /// Reads a message, and passes its tuples through a survey.
-pub(in crate::node::codec) fn read_back<T: Message>(
+pub(crate) fn read_back<T: Value>(bytes: &[u8], survey: &mut Survey) -> Result<T> {
+    read_on_a_stack(bytes, survey, UnknownFields::Skipped)
+}
+
+/// Reads a value, and fails if its type would drop a field.
+#[cfg_attr(not(all(feature = "journal", unix)), expect(dead_code, reason = "for snapshots"))]
+pub(crate) fn read_whole<T: Value>(bytes: &[u8]) -> Result<T> {
+    read_on_a_stack(bytes, &mut Survey::default(), UnknownFields::Refused)
+}
+
+fn read_on_a_stack<T: Value>(
     bytes: &[u8],
     survey: &mut Survey,
+    unknown: UnknownFields,
 ) -> Result<T> {
-    let mut reader = Reader::new(bytes, SHALLOW_LEVELS_MAX, survey);
+    let mut reader = Reader::new(bytes, SHALLOW_LEVELS_MAX, survey, unknown);
     let message = reader.message(bytes);
     if reader.needs_large_stack {
         drop(reader);
-        return on_large_stack(move || Reader::new(bytes, usize::MAX, survey).message(bytes));
+        return on_large_stack(move || {
+            Reader::new(bytes, usize::MAX, survey, unknown).message(bytes)
+        });
     }
     message
 }
@@ -46,6 +72,9 @@ struct Reader<'de> {
     /// How many more levels serde's buffer may have on this stack.
     buffered_levels_left: usize,
     needs_large_stack: bool,
+    /// Whether the current value may go into serde's buffer.
+    is_buffered: bool,
+    unknown_fields: UnknownFields,
     audit: Audit<'de>,
     survey: &'de Survey,
     /// The name of a field that has just been read.
@@ -53,23 +82,31 @@ struct Reader<'de> {
 }
 
 impl<'de> Reader<'de> {
-    fn new(bytes: &'de [u8], buffered_levels_left: usize, survey: &'de Survey) -> Self {
+    fn new(
+        bytes: &'de [u8],
+        buffered_levels_left: usize,
+        survey: &'de Survey,
+        unknown_fields: UnknownFields,
+    ) -> Self {
         Self {
             input: Input::new(bytes),
             depth: Depth::default(),
             buffered_levels_left,
             needs_large_stack: false,
+            is_buffered: false,
+            unknown_fields,
             audit: Audit::default(),
             survey,
             identifier: None,
         }
     }
 
-    fn message<T: Message>(&mut self, bytes: &[u8]) -> Result<T> {
+    fn message<T: Value>(&mut self, bytes: &[u8]) -> Result<T> {
         let message = T::deserialize(&mut *self)?;
         self.input.finish()?;
         self.audit.check_numbers(bytes, &message)?;
         self.audit.check_fields(&message)?;
+        self.audit.check_doubtful(bytes, &message)?;
         Ok(message)
     }
 
@@ -80,7 +117,9 @@ impl<'de> Reader<'de> {
             return Err(Error::new("the message needs a larger stack"));
         }
         self.buffered_levels_left -= 1;
+        let was_buffered = std::mem::replace(&mut self.is_buffered, true);
         let value = self.nested(|reader| reader.value(visitor));
+        self.is_buffered = was_buffered;
         self.buffered_levels_left += 1;
         value
     }
@@ -349,7 +388,7 @@ struct Entries<'r, 'de> {
     unknown: Vec<&'de str>,
 }
 
-impl Entries<'_, '_> {
+impl<'de> Entries<'_, 'de> {
     /// Passes over skipped fields, and returns whether an entry follows.
     fn advance(&mut self) -> Result<bool> {
         loop {
@@ -369,8 +408,19 @@ impl Entries<'_, '_> {
                 }
             }
             if !self.reader.input.accept_skipped()? {
+                self.note_if_doubtful(name, self.reader.is_buffered);
                 return Ok(true);
             }
+        }
+    }
+
+    /// Notes a name that the type may drop. A type that states no fields may do that if it `takes_any` name.
+    #[inline]
+    fn note_if_doubtful(&mut self, name: &'de str, takes_any: bool) {
+        if self.reader.unknown_fields == UnknownFields::Refused
+            && self.fields.map_or(takes_any, |fields| !fields.contains(&name))
+        {
+            self.reader.audit.doubtful.insert(name);
         }
     }
 
@@ -400,8 +450,9 @@ impl<'de> de::MapAccess<'de> for Entries<'_, 'de> {
         self.reader.identifier = None;
         let key = seed.deserialize(&mut *self.reader)?;
         let identifier = self.reader.identifier.take();
-        if self.fields.is_none() {
-            self.unknown.extend(identifier);
+        if let Some(name) = identifier.filter(|_| self.fields.is_none()) {
+            self.unknown.push(name);
+            self.note_if_doubtful(name, true);
         }
         Ok(Some(key))
     }

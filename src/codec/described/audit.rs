@@ -3,7 +3,7 @@
 //! For `flatten` and for tagged and untagged enums, serde reads into a buffer, and converts from there. So the reader
 //! notes what could go wrong, and the audit compares that with the tokens of the value that came out.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::Serialize;
 
@@ -73,6 +73,8 @@ pub(super) struct Audit<'de> {
     pub(super) precise: Vec<Number>,
     /// The fields that were given to each struct with `flatten`. No list is empty.
     pub(super) flattened: BTreeSet<Vec<&'de str>>,
+    /// The fields that the type may have dropped, although it must not.
+    pub(super) doubtful: BTreeSet<&'de str>,
 }
 
 impl Audit<'_> {
@@ -84,16 +86,11 @@ impl Audit<'_> {
 
         let mut gained = HashMap::<Number, isize>::new();
         let mut gained_nulls = 0;
-        let mut count = |token: Token<'_>, change| match token {
+        compare_tokens(bytes, value, |token, change| match token {
             Token::Number(number) => *gained.entry(number.normalized()).or_default() += change,
             Token::Null => gained_nulls += change,
             _ => {}
-        };
-        tokenize(value, &mut |token| count(token, 1))?;
-        let mut input = Input::new(bytes);
-        while !input.is_empty() {
-            count(input.next()?, -1);
-        }
+        })?;
 
         let gained = |number| gained.get(&number).copied().unwrap_or(0);
         for &number in self.precise.iter().filter(|number| gained(number.normalized()) < 0) {
@@ -123,4 +120,41 @@ impl Audit<'_> {
         let foreign = self.flattened.iter().find(|all| all.iter().all(|name| lost.contains(name)));
         foreign.map_or(Ok(()), |fields| Err(no_known_field(fields[0])))
     }
+
+    /// Fails if the value has a doubtful field less often than `bytes`.
+    pub(super) fn check_doubtful<T: Serialize>(&self, bytes: &[u8], value: &T) -> Result {
+        if self.doubtful.is_empty() {
+            return Ok(());
+        }
+
+        let mut gained: BTreeMap<&str, isize> =
+            self.doubtful.iter().map(|name| (*name, 0)).collect();
+        compare_tokens(bytes, value, |token, change| {
+            if let Token::Text(name) | Token::Name(name) = token
+                && let Some(gained) = gained.get_mut(name)
+            {
+                *gained += change;
+            }
+        })?;
+        match gained.into_iter().find(|(_, gained)| *gained < 0) {
+            Some((name, _)) => {
+                Err(Error::new(format_args!("the type would drop the field `{name}`")))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// Passes each token of the value with 1, and each token of the bytes with -1.
+fn compare_tokens<T: Serialize>(
+    bytes: &[u8],
+    value: &T,
+    mut count: impl FnMut(Token<'_>, isize),
+) -> Result {
+    tokenize(value, &mut |token| count(token, 1))?;
+    let mut input = Input::new(bytes);
+    while !input.is_empty() {
+        count(input.next()?, -1);
+    }
+    Ok(())
 }

@@ -16,7 +16,7 @@ const NAMES_MAX: usize = 1024;
 const NAME_BYTES_MAX: usize = 128;
 
 /// Appends a message to `out`.
-pub(in crate::node::codec) fn write<T: Serialize>(message: &T, out: &mut Vec<u8>) -> Result {
+pub(crate) fn write<T: Serialize>(message: &T, out: &mut Vec<u8>) -> Result {
     let mut output = Output { out, names: Vec::new(), somes: 0 };
     tokenize(message, &mut |token| output.put(token))
 }

@@ -2,13 +2,17 @@
 //!
 //! The serde layers of the CBOR libraries write `Some(None)` as `None`, and round numbers to the reader's type. So
 //! `cbor` uses ciborium for the items only. `read` gives them to a type, and `audit` checks what serde converts itself.
-//! `tests` feeds damaged bytes to the reader.
+//! `json` shows the items without a type. `tests` feeds damaged bytes to the reader.
 
 mod audit;
 mod cbor;
+#[cfg(all(feature = "journal", unix))]
+mod json;
 mod read;
 #[cfg(test)]
 mod tests;
 
-pub(super) use cbor::write;
-pub(super) use read::{read, read_back};
+pub(crate) use cbor::write;
+#[cfg(all(feature = "journal", unix))]
+pub(crate) use json::to_json;
+pub(crate) use read::{Value, read, read_back, read_whole};

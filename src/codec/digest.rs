@@ -1,0 +1,163 @@
+//! A digest of a value's tokens, to compare values that have no `PartialEq`.
+//!
+//! It ignores the order within collections, because two equal `HashSet`s differ in it. Journals store digests, so
+//! `docs/wire.md` fixes the hash.
+
+use std::mem::{discriminant, take};
+
+use serde::Serialize;
+
+use super::error::{Result, catching};
+use super::survey::{Survey, Trial};
+use super::tokens::{Number, Token, tokenize};
+use super::tuples::{self, Form, Last, Likeness, note};
+
+/// Returns a hash with one more word in it. The first hash is 0. This is a step of SplitMix64.
+#[inline]
+pub(crate) fn mix(hash: u64, word: u64) -> u64 {
+    let mut bits = (hash ^ word).wrapping_add(0x9e37_79b9_7f4a_7c15);
+    bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    bits ^ (bits >> 31)
+}
+
+/// The digest of the tokens so far.
+#[derive(Default)]
+struct Digester {
+    level: Level,
+    outer: Vec<Level>,
+}
+
+/// The whole value, or an array or map in it.
+#[derive(Default)]
+struct Level {
+    hash: u64,
+    /// The sum of the hashes of a collection's elements that have ended.
+    sum: u64,
+}
+
+impl Digester {
+    fn add(&mut self, token: Token<'_>) {
+        match token {
+            Token::Null => self.words([1]),
+            Token::Some => self.words([2]),
+            Token::Bool(value) => self.words([3, value.into()]),
+            Token::Number(Number::Unsigned(value)) => self.integer(4, value),
+            Token::Number(Number::Negative(value)) => self.integer(5, value as u128),
+            Token::Number(Number::Float(bits)) => self.words([6, bits]),
+            Token::Text(text) => self.string(7, text.as_bytes()),
+            Token::Bytes(bytes) => self.string(8, bytes),
+            Token::Name(name) => self.string(9, name.as_bytes()),
+            Token::Skipped => self.words([10]),
+            Token::Array => self.open(11),
+            Token::Map => self.open(12),
+            Token::Type(name) => self.string(13, name.as_bytes()),
+            Token::Separator => {
+                self.level.sum = self.level.sum.wrapping_add(take(&mut self.level.hash));
+            }
+            Token::End => {
+                let outer = self.outer.pop().unwrap_or_default();
+                let inner = std::mem::replace(&mut self.level, outer);
+                self.words([inner.sum, inner.hash]);
+            }
+            Token::Last(_) => {}
+        }
+    }
+
+    fn words(&mut self, words: impl IntoIterator<Item = u64>) {
+        self.level.hash = words.into_iter().fold(self.level.hash, mix);
+    }
+
+    fn integer(&mut self, kind: u64, value: u128) {
+        self.words([kind, value as u64, (value >> 64) as u64]);
+    }
+
+    fn string(&mut self, kind: u64, bytes: &[u8]) {
+        let (words, rest) = bytes.as_chunks();
+        self.words([kind, bytes.len() as u64]);
+        self.words(words.iter().copied().map(u64::from_le_bytes));
+        self.words([rest.iter().rfold(0, |word, byte| word << 8 | u64::from(*byte))]);
+    }
+
+    fn open(&mut self, kind: u64) {
+        self.words([kind]);
+        self.outer.push(take(&mut self.level));
+    }
+}
+
+/// Whether the names of Rust's types count for a digest.
+#[cfg(all(feature = "journal", unix))]
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum TypeNames {
+    Ignored,
+    Counted,
+}
+
+/// Returns the digest of a value. All NaNs are equal for it.
+#[cfg(all(feature = "journal", unix))]
+pub(crate) fn digest<T: Serialize>(value: &T, type_names: TypeNames) -> Result<u64> {
+    const NAN: Number = Number::Float(0x7ff8 << 48);
+
+    let mut digester = Digester::default();
+    tokenize(value, &mut |token| match token {
+        Token::Type(_) if type_names == TypeNames::Ignored => {}
+        Token::Number(Number::Float(bits)) if f64::from_bits(bits).is_nan() => {
+            digester.add(Token::Number(NAN));
+        }
+        token => digester.add(token),
+    })?;
+    Ok(digester.level.hash)
+}
+
+/// Reads a message back, as often as it is called.
+pub(crate) type ReadBack<'a, T> = &'a dyn Fn(&mut Survey) -> Result<T>;
+
+/// Compares a value with a copy that is read back, as far as their `Serialize` shows them.
+pub(crate) fn compare<T: Serialize>(original: &T, read: ReadBack<'_, T>) -> Result<Likeness> {
+    let mut survey = Survey::default();
+    let copy = read(&mut survey)?;
+
+    // Two variants of an untagged enum can have the same tokens.
+    if discriminant(original) != discriminant(&copy) {
+        return Ok(Likeness::Changed);
+    }
+    let (original, copy) = (Summary::of(original)?, Summary::of(&copy)?);
+    if original.digest != copy.digest {
+        return Ok(Likeness::Changed);
+    }
+
+    let read = |survey: &mut Survey| catching(|| Summary::of(&read(survey)?));
+    let is_needed = |last: &Last, tuple| needs_filled_fields(last, tuple, &read);
+    Ok(tuples::compare(&original.tuples, &copy.tuples, survey.unfilled.get_mut(), &is_needed))
+}
+
+/// Runs the two [trials](super::survey) for a tuple that has written `last`.
+fn needs_filled_fields(last: &Last, tuple: Form, read: ReadBack<'_, Summary>) -> bool {
+    let mut shortened = Survey::with_trial(tuple, Trial::Shorten(tuple.len - 1));
+    read(&mut shortened).ok();
+    if !shortened.has_refused.get() {
+        return false;
+    }
+
+    // If the type refuses blank elements, the first trial has to do.
+    let blank = read(&mut Survey::with_trial(tuple, Trial::Blank(last.element))).ok();
+    blank.is_none_or(|blank| blank.tuples.iter().any(|it| last.may_be(it)))
+}
+
+/// What [`compare`] knows of a value.
+struct Summary {
+    digest: u64,
+    tuples: Vec<Last>,
+}
+
+impl Summary {
+    fn of<T: Serialize>(value: &T) -> Result<Self> {
+        let mut digester = Digester::default();
+        let mut tuples = Vec::new();
+        tokenize(value, &mut |token| match token {
+            Token::Last(last) => note(&mut tuples, *last),
+            token => digester.add(token),
+        })?;
+        Ok(Self { digest: digester.level.hash, tuples })
+    }
+}

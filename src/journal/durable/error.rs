@@ -1,0 +1,213 @@
+//! The errors of a call, and those of the machine.
+
+use std::sync::Arc;
+use std::{error, fmt};
+
+use crate::Seq;
+use crate::journal::error::Error as JournalError;
+
+/// The schema of a machine's journal begins with this. Its number is the version of the records.
+pub(super) const SCHEMA_PREFIX: &str = "durable/1:";
+
+pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
+
+/// Why a call has no output.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum CallError {
+    /// This call was not recorded, and is never applied. An earlier call with its key may have been.
+    Refused(Refusal),
+    /// The call may be recorded or not. Repeat it with the same key.
+    Unknown,
+    /// A call with another input has this key. This call was not recorded.
+    KeyReused,
+    /// A call with this key was applied, but its output cannot be read, as after a change of the type.
+    Applied,
+}
+
+/// Why a call was not recorded.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Refusal {
+    /// The machine has stopped taking calls.
+    Closed,
+    /// This process is not the writer of its stream.
+    Standby,
+    /// The input cannot be encoded, or is too large.
+    BadInput(Arc<JournalError>),
+    /// The key is empty, or has more than 255 bytes.
+    BadKey,
+    /// The table of keys is full, and each key is in its first 60 seconds.
+    TooManyKeys,
+    /// The record of the first call with this key was [skipped](super::Builder::skip).
+    Skipped,
+}
+
+/// Why a machine does not start, has ended, or cannot be read.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Error {
+    /// The journal has failed.
+    Journal(JournalError),
+    /// The folder has a journal that no state machine has written.
+    BareJournal,
+    /// The folder has the state or the records of a machine that the program does not know.
+    OtherMachine {
+        /// The schema of the program's machine.
+        expected: String,
+        /// The schema in the folder.
+        found: String,
+    },
+    /// A replay of these records gives other outputs or events than their first run.
+    Differs {
+        /// The lowest number that may be the cause.
+        first: Seq,
+        /// The highest one, which [`accept_difference`](super::Builder::accept_difference) takes.
+        last: Seq,
+    },
+    /// The machine has panicked at a record.
+    Panicked {
+        /// The number of the record, which [`skip`](super::Builder::skip) takes.
+        seq: Seq,
+        /// The message of the panic.
+        message: String,
+    },
+    /// The state cannot be written as a snapshot, or read from one.
+    Snapshot {
+        /// The number of the snapshot.
+        seq: Seq,
+        /// What is wrong, for people to read.
+        cause: String,
+    },
+    /// A function of the program has failed or panicked: the one for the first state, for an upgrade or for the inputs.
+    Program(Arc<dyn error::Error + Send + Sync>),
+    /// These events are no longer kept, or cannot be read. The consumer goes on behind them.
+    Lost {
+        /// The number of the first event.
+        first: u64,
+        /// The number of the last one.
+        last: u64,
+    },
+    /// The consumer has a higher number than the last event, as after the restore of a backup.
+    Ahead {
+        /// The number of the last event.
+        last: u64,
+    },
+    /// This process is not the writer of its stream.
+    Standby,
+    /// The machine has closed.
+    Closed,
+}
+
+impl Error {
+    /// Whether another process may have become the writer of the stream.
+    pub(super) fn is_lost_lease(&self) -> bool {
+        matches!(self, Self::Journal(JournalError::Fenced | JournalError::Unreachable { .. }))
+    }
+
+    pub(super) fn of_program(cause: impl Into<Box<dyn error::Error + Send + Sync>>) -> Self {
+        Self::Program(cause.into().into())
+    }
+}
+
+impl From<JournalError> for Error {
+    fn from(error: JournalError) -> Self {
+        let JournalError::OtherSchema { expected, found, .. } = &error else {
+            return Self::Journal(error);
+        };
+        match [expected, found].map(|it| it.name.strip_prefix(SCHEMA_PREFIX)) {
+            [Some(expected), Some(found)] => {
+                Self::OtherMachine { expected: expected.into(), found: found.into() }
+            }
+            _ => Self::BareJournal,
+        }
+    }
+}
+
+impl From<Refusal> for CallError {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl fmt::Display for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Refused(refusal) => write!(f, "the call is not recorded: {refusal}"),
+            Self::Unknown => {
+                f.write_str("the call may be recorded or not; repeat it with the same key")
+            }
+            Self::KeyReused => f.write_str("a call with another input has this key"),
+            Self::Applied => {
+                f.write_str("a call with this key was applied, but its output cannot be read")
+            }
+        }
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Closed => f.write_str("the machine has stopped taking calls"),
+            Self::Standby => Error::Standby.fmt(f),
+            Self::BadInput(cause) => cause.fmt(f),
+            Self::BadKey => f.write_str("a key needs 1 to 255 bytes"),
+            Self::TooManyKeys => f.write_str(
+                "the table of keys is full, and none is 60 s old; raise `keys_max` or `key_bytes_max`",
+            ),
+            Self::Skipped => f.write_str("the first call with this key was skipped after a panic"),
+        }
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Journal(error) => error.fmt(f),
+            Self::BareJournal => f.write_str("the folder has a bare journal, and no state machine"),
+            Self::OtherMachine { expected, found } => write!(
+                f,
+                "the folder has the machine {found:?}, not {expected:?}; \
+                 a later version reads an earlier one if it names that in `previous`"
+            ),
+            Self::Differs { first, last } => write!(
+                f,
+                "a replay of the records {first} to {last} gives other outputs or events than their first run: \
+                 `apply` has changed, or reads something outside of the state; \
+                 run the old rules under the old schema, or start with `accept_difference({last})`"
+            ),
+            Self::Panicked { seq, message } => write!(
+                f,
+                "the machine has panicked at record {seq}: {message}; mend the program, or start with `skip({seq})`"
+            ),
+            Self::Snapshot { seq, cause } => {
+                write!(f, "the state does not fit its snapshot at {seq}: {cause}")
+            }
+            Self::Program(cause) => write!(f, "the machine cannot start: {cause}"),
+            Self::Lost { first, last } => {
+                write!(f, "the events {first} to {last} are no longer kept, or cannot be read")
+            }
+            Self::Ahead { last } => write!(f, "the events end earlier, at number {last}"),
+            Self::Standby => {
+                f.write_str("this process is a standby, and another one may be the writer")
+            }
+            Self::Closed => f.write_str("the machine has closed"),
+        }
+    }
+}
+
+impl error::Error for CallError {
+    fn source(&self) -> Option<&(dyn error::Error + 'static)> {
+        if let Self::Refused(Refusal::BadInput(cause)) = self { Some(&**cause) } else { None }
+    }
+}
+
+impl error::Error for Error {
+    fn source(&self) -> Option<&(dyn error::Error + 'static)> {
+        match self {
+            Self::Journal(error) => error.source(),
+            Self::Program(cause) => Some(&**cause),
+            _ => None,
+        }
+    }
+}

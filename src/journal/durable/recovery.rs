@@ -1,0 +1,64 @@
+//! From a history to the state of the program's machine. Each earlier version replays its own records.
+
+use super::error::{Error, Result};
+use super::history::{History, Records};
+use super::machine::{Context, Previous, StateMachine};
+use super::snapshot::Draft;
+use super::step::{CallOf, step};
+use crate::codec::error::{Error as CodecError, catching};
+
+impl<M> Previous<M> {
+    /// Names the machine `Old` by the function that converts its state.
+    ///
+    /// The function runs at each start and for each snapshot, until `M` has saved one. So it has to give the same result
+    /// each time. The keys and the kept events stay, and `M` reads their outputs and events by the names of the fields.
+    pub fn new<Old: StateMachine>(convert: impl FnOnce(Old) -> M + 'static) -> Self {
+        Self(Box::new(|history| {
+            let old = last_state::<Old>(history)?;
+            history.tracker.version += 1;
+            catching::<_, CodecError>(|| Ok(convert(old))).map_err(Error::of_program)
+        }))
+    }
+}
+
+/// Returns the state in front of the first record that `M` has to replay.
+pub(super) fn first_state<M: StateMachine>(history: &mut History) -> Result<M> {
+    if let Some(snapshot) = history.snapshot.take_if(|it| it.schema == M::SCHEMA) {
+        return snapshot.state();
+    }
+    let converted = M::previous().map(|previous| previous.0(history));
+    match &history.snapshot {
+        // No version has taken it.
+        Some(snapshot) => {
+            Err(Error::OtherMachine { expected: M::SCHEMA.into(), found: snapshot.schema.clone() })
+        }
+        None => converted.expect("only an earlier version can have taken the snapshot"),
+    }
+}
+
+/// Replays the records of `M`. Returns the later ones.
+pub(super) fn replay<M: StateMachine>(
+    machine: &mut M,
+    history: &mut History,
+) -> Result<Records<CallOf<M>>> {
+    let mut cx = Context::new();
+    history.replay(M::SCHEMA, |tracker, entry| step(machine, tracker, &mut cx, entry).map(drop))
+}
+
+/// Returns the state of an earlier version behind its last record.
+fn last_state<M: StateMachine>(history: &mut History) -> Result<M> {
+    let mut machine = first_state::<M>(history)?;
+    let before = history.tracker.point.seq;
+    match replay(&mut machine, history) {
+        // A later version has the next record.
+        Err(Error::OtherMachine { .. }) => {}
+        Err(error) => return Err(error),
+        // The snapshot is of this version, so that it can still start.
+        Ok(_) if history.is_for_writer && history.tracker.point.seq > before => {
+            history.boundary =
+                Some(Draft::new(M::SCHEMA, &history.tracker, &machine)?.read_back::<M>()?);
+        }
+        Ok(_) => {}
+    }
+    Ok(machine)
+}

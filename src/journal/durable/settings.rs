@@ -1,0 +1,111 @@
+//! What the builder sets, and when a snapshot is due.
+
+use std::time::{Duration, SystemTime};
+
+use crate::Seq;
+
+const DAY: Duration = Duration::from_hours(24);
+/// A snapshot begins after so much time of applying. A restart also decodes, and may have to repeat a snapshot's time.
+const WORK_MAX: Duration = Duration::from_secs(3);
+const SEGMENT_BYTES_MIN: u64 = 4 << 10;
+const SEGMENT_BYTES_MAX: u64 = 64 << 20;
+/// A prune deletes whole segments, so the history has at least so many.
+const SEGMENTS_PER_HISTORY: u64 = 16;
+
+#[derive(Clone, Debug)]
+pub(super) struct Settings {
+    pub(super) capacity: usize,
+    pub(super) limits: Limits,
+    /// None keeps all.
+    pub(super) history: Option<Retention>,
+    pub(super) snapshot_records: u64,
+    pub(super) repairs: Repairs,
+}
+
+/// How much is kept beside the machine. No limit changes the state or an output.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limits {
+    pub(super) key_time: Duration,
+    pub(super) keys: usize,
+    pub(super) key_bytes: usize,
+    pub(super) event_bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Retention {
+    pub(super) time: Duration,
+    pub(super) bytes: u64,
+}
+
+/// What a replay lets pass.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Repairs {
+    pub(super) accepted: Vec<Seq>,
+    pub(super) skipped: Vec<Seq>,
+}
+
+/// What a restart would have to replay.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Unsaved {
+    pub(super) work: Duration,
+    pub(super) bytes: u64,
+    pub(super) records: u64,
+    /// The time of the snapshot's last record.
+    pub(super) since: SystemTime,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            capacity: 1024,
+            limits: Limits {
+                key_time: DAY,
+                keys: 1_000_000,
+                key_bytes: 128 << 20,
+                event_bytes: 16 << 20,
+            },
+            history: Some(Retention { time: 7 * DAY, bytes: 1 << 30 }),
+            snapshot_records: u64::MAX,
+            repairs: Repairs::default(),
+        }
+    }
+}
+
+impl Settings {
+    /// Returns the settings for a stream that holds so many bytes.
+    pub(super) fn within(&self, stream_bytes: Option<u64>) -> Self {
+        let half = stream_bytes.map_or(u64::MAX, |bytes| bytes / 2);
+        let history = self.history.map(|it| Retention { bytes: it.bytes.min(half), ..it });
+        Self { history, ..self.clone() }
+    }
+
+    pub(super) fn segment_bytes(&self) -> u64 {
+        self.history
+            .map_or(u64::MAX, |it| it.bytes / SEGMENTS_PER_HISTORY)
+            .clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
+    }
+
+    /// Whether a snapshot has to begin, at a record with this time. The last one had so many bytes.
+    pub(super) fn is_snapshot_due(
+        &self,
+        unsaved: &Unsaved,
+        time: SystemTime,
+        snapshot_bytes: u64,
+    ) -> bool {
+        unsaved.work >= WORK_MAX
+            || unsaved.bytes >= self.segment_bytes().max(snapshot_bytes)
+            || unsaved.records >= self.snapshot_records
+            || time >= unsaved.due_at()
+    }
+}
+
+impl Unsaved {
+    pub(super) fn since(since: SystemTime) -> Self {
+        Self { work: Duration::ZERO, bytes: 0, records: 0, since }
+    }
+
+    /// Returns the time from which any record makes a snapshot due.
+    pub(super) fn due_at(&self) -> SystemTime {
+        self.since + DAY
+    }
+}

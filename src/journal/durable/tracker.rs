@@ -1,0 +1,128 @@
+//! What is kept beside the machine: its position, the open digest, the keys and the events.
+
+use std::time::SystemTime;
+
+use serde::Serialize;
+
+use super::call::Key;
+use super::error::{Error, Result};
+use super::event_log::EventLog;
+use super::keys::{Kept, Keys};
+use super::settings::{Limits, Repairs};
+use crate::Seq;
+use crate::codec::described;
+use crate::codec::digest::{TypeNames, digest, mix};
+use crate::codec::error::catching;
+
+/// What a value is, for the digest.
+const EVENT: u64 = 1;
+const OUTPUT: u64 = 2;
+
+/// The last applied record, with the digest of what callers and consumers have got.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Point {
+    pub(super) seq: Seq,
+    pub(super) time: SystemTime,
+    /// It covers the outputs and events of the records after `checked`.
+    pub(super) digest: u64,
+    pub(super) checked: Seq,
+}
+
+impl Point {
+    pub(super) fn first(time: SystemTime) -> Self {
+        Self { seq: Seq::ZERO, time, digest: 0, checked: Seq::ZERO }
+    }
+
+    /// Fails unless the first run had this digest here.
+    pub(super) fn compare(&self, digest: u64) -> Result {
+        let first = Seq::new(self.checked.get() + 1).min(self.seq);
+        if digest == self.digest { Ok(()) } else { Err(Error::Differs { first, last: self.seq }) }
+    }
+}
+
+pub(super) struct Tracker {
+    pub(super) point: Point,
+    /// How many upgrades the machine has behind it.
+    pub(super) version: u32,
+    pub(super) keys: Keys,
+    pub(super) events: EventLog,
+    /// None in a follower, which keeps neither keys nor events.
+    pub(super) limits: Option<Limits>,
+    pub(super) repairs: Repairs,
+    /// Whether one of the repairs was needed.
+    pub(super) is_repaired: bool,
+    encoded: Vec<u8>,
+}
+
+impl Tracker {
+    pub(super) fn new(point: Point, limits: Option<Limits>) -> Self {
+        Self {
+            point,
+            version: 0,
+            keys: Keys::new(),
+            events: EventLog::default(),
+            limits,
+            repairs: Repairs::default(),
+            is_repaired: false,
+            encoded: Vec::new(),
+        }
+    }
+
+    /// Compares a recorded digest with the open one, and begins the next. After an error, nothing has changed.
+    pub(super) fn check(&mut self, recorded: u64) -> Result {
+        if let Err(difference) = self.point.compare(recorded) {
+            if !self.repairs.accepted.contains(&self.point.seq) {
+                return Err(difference);
+            }
+            self.is_repaired = true;
+        }
+        self.point.digest = 0;
+        self.point.checked = self.point.seq;
+        Ok(())
+    }
+
+    /// Moves to a record. Returns whether the machine applies it.
+    pub(super) fn enter(&mut self, seq: Seq, time: SystemTime) -> bool {
+        self.point.seq = seq;
+        self.point.time = time;
+        let is_skipped = self.repairs.skipped.contains(&seq);
+        self.is_repaired |= is_skipped;
+        !is_skipped
+    }
+
+    pub(super) fn add_event(&mut self, event: &impl Serialize) {
+        self.add_to_digest(EVENT, event);
+        match self.limits {
+            Some(limits) => {
+                self.events.push(encode(event, &mut self.encoded).into(), limits.event_bytes);
+            }
+            None => self.events = EventLog::after(self.events.last() + 1),
+        }
+    }
+
+    pub(super) fn add_output(&mut self, output: &impl Serialize) {
+        self.add_to_digest(OUTPUT, output);
+    }
+
+    pub(super) fn add_key(&mut self, key: Key, input_digest: u64, output: Option<&impl Serialize>) {
+        let Some(limits) = &self.limits else { return };
+        let output = output.map(|output| encode(output, &mut self.encoded).into());
+        self.keys.insert(Kept { key, version: self.version, input_digest, output }, limits);
+    }
+
+    fn add_to_digest(&mut self, kind: u64, value: &impl Serialize) {
+        let words = [kind, self.point.seq.get(), digest_of(value)];
+        self.point.digest = words.into_iter().fold(self.point.digest, mix);
+    }
+}
+
+/// Returns 0 for a value that cannot be serialized.
+pub(super) fn digest_of(value: &impl Serialize) -> u64 {
+    catching(|| digest(value, TypeNames::Ignored)).unwrap_or(0)
+}
+
+/// Returns no bytes for a value that cannot be serialized.
+fn encode<'a>(value: &impl Serialize, buffer: &'a mut Vec<u8>) -> &'a [u8] {
+    buffer.clear();
+    if catching(|| described::write(value, buffer)).is_ok() { buffer } else { &[] }
+}

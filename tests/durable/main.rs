@@ -1,0 +1,23 @@
+//! Tests of durable state machines. Most run on a simulated disk. `tests/standby` has those with a stream, and the
+//! tests of the example `exchange` kill real processes.
+
+#![cfg(all(unix, not(loom)))]
+
+#[expect(dead_code, reason = "the tests of the plain journal need more of it")]
+#[path = "../journal/disk.rs"]
+mod disk;
+#[path = "../support/effort.rs"]
+mod effort;
+
+mod bank;
+mod calls;
+mod events;
+mod failures;
+mod followers;
+mod inputs;
+mod keys;
+mod model;
+mod released;
+mod snapshots;
+mod timers;
+mod versions;
