@@ -73,11 +73,13 @@ fn a_receiver_passes_fences_only_while_its_sender_parks_often() {
 #[test]
 fn a_task_at_a_full_lane_passes_a_heavy_barrier_only_within_a_run() {
     for has_run in [false, true] {
-        let (mut tx, mut rx) = Engine::builder().capacity(2).build().unwrap().channel();
+        let engine = Engine::builder().capacity(2).build().unwrap();
+        let (mut tx, mut rx) = engine.channel();
         stream(&mut tx, &mut rx, STREAM);
         tx.send_batch([1, 2]).unwrap();
         if has_run {
-            tx.stamped().unwrap();
+            // The pass hands the run out, so only the lane tells of it.
+            engine.run_until_idle();
         }
         let before = parts::heavy_barriers();
         poll_until_asleep(&mut tx.send_async(3), Waker::noop());
