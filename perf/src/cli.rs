@@ -93,6 +93,8 @@ pub(crate) enum Command {
     Cores,
     /// Compares the journal with a bare loop, okaywal, raft-engine and JetStream. PERF_DISK=DIR chooses the disk.
     Journal,
+    /// Compares a durable state machine with SQLite and a bare log. PERF_DISK=DIR chooses the disk.
+    Durable,
     /// Compares a whole exchange with the same one on crossbeam and a log by hand. PERF_DISK=DIR chooses the disk.
     Exchange,
     /// Compares nodes with plain connections, on the loopback interface.

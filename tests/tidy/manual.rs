@@ -310,6 +310,7 @@ fn target_in_rustdoc(label: &str) -> String {
         "supervise" | "journal" | "cluster" | "node" | "object" | "sp" => {
             format!("mod@crate::{page}{anchor}")
         }
+        "durable" => format!("mod@crate::journal::durable{anchor}"),
         "README" => format!("mod@crate::manual{anchor}"),
         "engine" => format!("mod@crate::manual::how_it_works{anchor}"),
         "events" => format!("mod@crate::manual::own_events{anchor}"),

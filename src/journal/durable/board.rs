@@ -93,6 +93,7 @@ impl Board {
         stats
     }
 
+    #[cfg(feature = "jetstream")]
     pub(super) fn set_role(&self, role: Role) {
         self.status.change(|status| status.role = Some(role));
     }
