@@ -34,6 +34,8 @@ struct Level {
     hash: u64,
     /// The sum of the hashes of a collection's elements that have ended.
     sum: u64,
+    /// Whether the order of the elements counts.
+    is_ordered: bool,
 }
 
 impl Digester {
@@ -52,6 +54,7 @@ impl Digester {
             Token::Array => self.open(11),
             Token::Map => self.open(12),
             Token::Type(name) => self.string(13, name.as_bytes()),
+            Token::Separator if self.level.is_ordered => {}
             Token::Separator => {
                 self.level.sum = self.level.sum.wrapping_add(take(&mut self.level.hash));
             }
@@ -60,7 +63,7 @@ impl Digester {
                 let inner = std::mem::replace(&mut self.level, outer);
                 self.words([inner.sum, inner.hash]);
             }
-            Token::Last(_) => {}
+            Token::Sequence(_) | Token::Last(_) => {}
         }
     }
 
@@ -85,28 +88,48 @@ impl Digester {
     }
 }
 
-/// Whether the names of Rust's types count for a digest.
+/// What counts for a digest, beside the data.
 #[cfg(all(feature = "journal", unix))]
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum TypeNames {
-    Ignored,
-    Counted,
+pub(crate) enum Counting {
+    OnlyData,
+    /// The names of Rust's types.
+    TypeNames,
+    /// The order within a `Vec`, a `VecDeque` or a slice.
+    OrderOfLists,
 }
 
 /// Returns the digest of a value. All NaNs are equal for it.
 #[cfg(all(feature = "journal", unix))]
-pub(crate) fn digest<T: Serialize>(value: &T, type_names: TypeNames) -> Result<u64> {
+pub(crate) fn digest<T: Serialize>(value: &T, counting: Counting) -> Result<u64> {
     const NAN: Number = Number::Float(0x7ff8 << 48);
 
     let mut digester = Digester::default();
     tokenize(value, &mut |token| match token {
-        Token::Type(_) if type_names == TypeNames::Ignored => {}
+        Token::Type(_) if counting != Counting::TypeNames => {}
+        Token::Sequence(of) if counting == Counting::OrderOfLists => {
+            digester.level.is_ordered = is_list(of)
+        }
         Token::Number(Number::Float(bits)) if f64::from_bits(bits).is_nan() => {
             digester.add(Token::Number(NAN));
         }
         token => digester.add(token),
     })?;
     Ok(digester.level.hash)
+}
+
+/// Whether a type is a list of the standard library, perhaps behind pointers. serde shows a set as a sequence, too.
+#[cfg(all(feature = "journal", unix))]
+fn is_list(type_name: &str) -> bool {
+    let paths =
+        type_name.split('<').map(|path| path.trim_start_matches(['&', '\'', '_', ',', ' ']));
+    let mut names = paths.map(|path| {
+        if path.starts_with('[') { "slice" } else { path.rsplit(':').next().unwrap_or(path) }
+    });
+    matches!(
+        names.find(|name| !["Box", "Arc", "Rc", "Cow"].contains(name)),
+        Some("Vec" | "VecDeque" | "slice")
+    )
 }
 
 /// Reads a message back, as often as it is called.

@@ -1,5 +1,7 @@
 //! A value as a stream of tokens.
 
+use std::any::type_name;
+
 use serde::ser::{self, Serialize, Serializer};
 
 use super::depth::Depth;
@@ -56,6 +58,8 @@ pub(crate) enum Token<'a> {
     End,
     /// The Rust type of the next value. Only the digest uses it.
     Type(Name),
+    /// Follows the beginning of a sequence, with the name of its Rust type. Only the digest uses it.
+    Sequence(Name),
     /// Ends an element of a collection, whose order may be arbitrary. Only the digest uses it.
     Separator,
     /// Precedes the last element of a tuple. Only a comparison uses it.
@@ -64,7 +68,8 @@ pub(crate) enum Token<'a> {
 
 /// Passes the tokens of a value to `sink`.
 pub(crate) fn tokenize<T: Serialize>(value: &T, sink: &mut dyn FnMut(Token<'_>)) -> Result {
-    value.serialize(&mut Tokenizer { sink, depth: Depth::default(), owner: Owner::of(value) })
+    let (owner, owner_name) = (Owner::of(value), type_name::<T>());
+    value.serialize(&mut Tokenizer { sink, depth: Depth::default(), owner, owner_name })
 }
 
 struct Tokenizer<'s> {
@@ -72,12 +77,14 @@ struct Tokenizer<'s> {
     depth: Depth,
     /// The value whose `Serialize` was called last.
     owner: Owner,
+    owner_name: Name,
 }
 
 impl<'s> Tokenizer<'s> {
     /// Returns the serializer for a value.
     fn at<T: ?Sized>(&mut self, value: &T) -> &mut Self {
         self.owner = Owner::of(value);
+        self.owner_name = type_name::<T>();
         self
     }
 
@@ -167,7 +174,8 @@ impl<'t, 's> Serializer for &'t mut Tokenizer<'s> {
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<Self> {
-        self.open(&[Token::Array])
+        let of = self.owner_name;
+        self.open(&[Token::Array, Token::Sequence(of)])
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<Self> {

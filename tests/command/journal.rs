@@ -1,4 +1,4 @@
-//! `mainspring journal`: `append`, `cat`, `check`, `copy` and `prune`.
+//! `mainspring journal`: `append`, `cat`, `snapshot`, `check`, `copy` and `prune`.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -425,4 +425,44 @@ fn each_subcommand_has_a_manual_page() {
         let page = String::from_utf8(output.stdout).unwrap();
         assert!(output.status.success() && page.contains(&format!(r"\-\-{option}")), "{page}");
     }
+}
+
+#[test]
+fn the_inputs_and_the_snapshots_of_a_machine_are_shown_as_json() {
+    use mainspring::journal::durable::{Context, Durable, StateMachine};
+
+    #[derive(Default, serde::Serialize, serde::Deserialize)]
+    struct Seats(std::collections::BTreeMap<u32, String>);
+
+    impl StateMachine for Seats {
+        const SCHEMA: &str = "seats/1";
+        type Input = (u32, String);
+        type Output = ();
+        type Event = ();
+
+        fn apply(&mut self, (seat, customer): (u32, String), _: &mut Context<Self>) {
+            self.0.insert(seat, customer);
+        }
+    }
+
+    let folder = tempfile::tempdir().unwrap();
+    let show =
+        |words| serde_json::from_slice::<Value>(&run(folder.path(), words, b"", 0).0).unwrap();
+    assert!(run(folder.path(), "snapshot", b"", 1).1.contains("no snapshot"));
+    Durable::open(&folder, Seats::default).unwrap().call_once("a", (7, "ada".into())).unwrap();
+
+    let call = show("cat --decode");
+    assert_eq!((&call["key"]["text"], &call["input"]), (&json!("a"), &json!([7, "ada"])));
+    assert_eq!(
+        show("snapshot"),
+        json!({"seq": 1, "schema": "seats/1", "keys": 1, "events": 0, "state": {"7": "ada"}})
+    );
+    assert_eq!(show("snapshot --up-to 0")["state"], json!({}));
+}
+
+#[test]
+fn the_snapshot_of_a_bare_journal_is_printed_as_it_is() {
+    let folder = tempfile::tempdir().unwrap();
+    Journal::open(&folder, "lines/1", Raw).unwrap().save(0.into(), b"\xff state").unwrap();
+    assert_eq!(run(folder.path(), "snapshot", b"", 0).0, b"\xff state");
 }

@@ -1,6 +1,9 @@
 //! A replay that differs is refused, and a panic stops the machine.
 
-use mainspring::journal::durable::{CallError, Error, Refusal};
+use std::time::{Duration, SystemTime};
+
+use mainspring::journal::durable::{CallError, Context, Error, Refusal, StateMachine};
+use serde::{Deserialize, Serialize};
 
 use crate::bank::{Input, Rules, add_all, assert_fails, balance, crash, drain, snapshots};
 use crate::disk::Simulated;
@@ -99,7 +102,33 @@ fn a_skipped_record_is_never_applied_and_its_key_stays_refused() {
 }
 
 #[test]
-fn a_repair_that_names_a_later_number_skips_no_call() {
-    let bank = Rules::default().on(&Simulated::default()).skip(1).open().unwrap();
-    assert_eq!(bank.call(Input::Add(5)).unwrap().balance, 5);
+fn a_repair_that_names_a_later_number_is_refused() {
+    assert_fails!(Rules::default().on(&Simulated::default()).skip(1).open(), Error::Program(_));
+}
+
+#[test]
+fn a_panic_of_next_timer_names_the_record_that_has_set_the_deadline() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Alarm(Option<u64>);
+
+    impl StateMachine for Alarm {
+        const SCHEMA: &str = "alarm/1";
+        type Input = u64;
+        type Output = ();
+        type Event = ();
+
+        fn apply(&mut self, seconds: u64, _: &mut Context<Self>) {
+            self.0 = Some(seconds);
+        }
+
+        fn next_timer(&self) -> Option<SystemTime> {
+            Some(SystemTime::UNIX_EPOCH + Duration::from_secs(self.0?))
+        }
+    }
+
+    let disk = Simulated::default();
+    let builder = || disk.folder().durable(Alarm::default);
+    assert_fails!(builder().open().unwrap().call(u64::MAX), CallError::Unknown);
+    assert_fails!(builder().open(), Error::Panicked { seq, .. } if seq.get() == 1);
+    assert_eq!(builder().skip(1).open().unwrap().read(|it| it.0).unwrap(), None);
 }

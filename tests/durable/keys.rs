@@ -1,8 +1,10 @@
 //! A call with a key is applied once, and keys leave only by the stated rules.
 
+use std::collections::{HashSet, VecDeque};
 use std::time::Duration;
 
-use mainspring::journal::durable::{CallError, Durable, Refusal};
+use mainspring::journal::durable::{CallError, Context, Durable, Error, Refusal, StateMachine};
+use serde::{Deserialize, Serialize};
 
 use crate::bank::{Bank, Input, assert_fails, balance, crash, let_pass, on, open};
 use crate::disk::Simulated;
@@ -123,4 +125,43 @@ fn ten_times_the_kept_keys_leave_a_table_and_a_folder_of_bounded_size() {
         disk.files().values().map(Vec::len).sum::<usize>()
     }));
     assert!(sizes.iter().all(|size| *size < 60_000), "{sizes:?}");
+}
+
+/// Its variants overlap, so the second is read as the first.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Verdict {
+    Accepted { id: u8 },
+    Rejected { id: u8, reason: u8 },
+}
+
+#[derive(Serialize, Deserialize)]
+struct Judge;
+
+impl StateMachine for Judge {
+    const SCHEMA: &str = "judge/1";
+    type Input = (Vec<u8>, Box<[u8]>, VecDeque<u8>, Vec<HashSet<u8>>);
+    type Output = Verdict;
+    type Event = Verdict;
+
+    fn apply(&mut self, _: Self::Input, cx: &mut Context<Self>) -> Verdict {
+        cx.emit(Verdict::Rejected { id: 1, reason: 2 });
+        Verdict::Rejected { id: 1, reason: 2 }
+    }
+}
+
+#[test]
+fn the_order_of_a_list_makes_another_input_and_no_repeat_gets_a_changed_output() {
+    let judge = Simulated::default().folder().durable(|| Judge).open().unwrap();
+    let call = |[list, slice, queue]: [[u8; 2]; 3]| {
+        judge.call_once("a", (list.into(), slice.into(), queue.into(), vec![(0..50).collect()]))
+    };
+    assert_eq!(call([[1, 2]; 3]).unwrap(), Verdict::Rejected { id: 1, reason: 2 });
+    for index in 0..3 {
+        let mut lists = [[1, 2]; 3];
+        lists[index].reverse();
+        assert_fails!(call(lists), CallError::KeyReused);
+    }
+    assert_fails!(call([[1, 2]; 3]), CallError::Applied);
+    assert_fails!(judge.events_after(0).recv(), Error::Lost { first: 1, last: 1 });
 }

@@ -1,7 +1,7 @@
 //! Version 1 of what a machine stores keeps opening.
 //!
-//! `version_1/` is the folder of a `Bank` after a crash. Its snapshot at 3 has keys, events and a timer, and each record
-//! behind it has a digest. Never write these files again.
+//! `version_1/` is the folder of a `Bank` after a crash. Its snapshot at 3 has keys, events and a timer, and each
+//! record behind it has a digest. Never write these files again.
 
 use std::fs;
 use std::path::Path;

@@ -167,7 +167,11 @@ fn a_type_that_would_drop_a_field_of_the_snapshot_is_refused() {
     #[derive(Clone, Serialize, Deserialize)]
     #[serde(tag = "kind")]
     enum Tagged {
-        Only { id: u8 },
+        Only {
+            id: u8,
+            #[serde(default)]
+            moved: u8,
+        },
     }
     #[derive(Clone, Serialize, Deserialize)]
     struct State {
@@ -189,7 +193,10 @@ fn a_type_that_would_drop_a_field_of_the_snapshot_is_refused() {
         None
     );
     assert_eq!(
-        dropped(r#"{"account":{"id":1,"kind":2},"tagged":{"kind":"Only","id":1},"id":1}"#).unwrap(),
+        dropped(
+            r#"{"account":{"id":1,"added":1,"kind":2},"tagged":{"kind":"Only","id":1},"id":1}"#
+        )
+        .unwrap(),
         "kind"
     );
     assert_eq!(
@@ -200,14 +207,19 @@ fn a_type_that_would_drop_a_field_of_the_snapshot_is_refused() {
         dropped(r#"{"account":{"id":1},"tagged":{"kind":"Only","id":1},"id":1,"debt":2}"#).unwrap(),
         "debt"
     );
+    let moved = r#"{"account":{"id":1,"moved":2},"tagged":{"kind":"Only","id":1},"id":1}"#;
+    assert_eq!(dropped(moved).unwrap(), "moved");
 }
 
 #[test]
 fn a_state_that_would_come_back_changed_is_never_saved() {
     #[derive(Clone, Serialize, Deserialize)]
     struct Forgetful {
-        #[serde(skip_deserializing)]
+        #[serde(deserialize_with = "forget")]
         debt: u8,
+    }
+    fn forget<'de, D: serde::Deserializer<'de>>(from: D) -> Result<u8, D::Error> {
+        u8::deserialize(from).map(|_| 0)
     }
     let disk = Simulated::default();
     let opened = disk.folder().durable(|| Holder(Forgetful { debt: 1 })).open();

@@ -57,7 +57,8 @@ fn version_2_starts_after_a_crash_and_has_the_keys_and_events() {
     assert_eq!(drain(&mut branch.events_after(1)), [(2, Event::Added(2)), (3, Event::Added(1))]);
 
     let disk = crash(branch, &disk);
-    assert_fails!(on(&disk).open(), Error::OtherMachine { expected, found } if expected == "bank/1" && found == "bank/2");
+    let old = on(&disk).open();
+    assert_fails!(old, Error::OtherMachine { expected, found } if [expected, found] == ["bank/1", "bank/2"]);
     let branch = second(&disk);
     branch.save().unwrap();
     assert_eq!(branch.read(|it| (it.since, it.bank.balance)).unwrap(), (2, 8));
@@ -96,4 +97,17 @@ fn version_3_starts_behind_both_and_says_what_it_cannot_read() {
         third.save().unwrap();
         assert_eq!(third.stats().differences, 0);
     }
+}
+
+#[test]
+fn a_later_version_mends_a_state_that_cannot_be_saved() {
+    let disk = Simulated::default();
+    let bank = open(&disk);
+    add_all(&bank, [4]);
+    bank.call(Input::Note(crate::bank::Note("spoil".into()))).unwrap();
+    assert_fails!(bank.close(), Error::Snapshot { .. });
+
+    let third = disk.folder().durable(Third::default).open().unwrap();
+    assert_eq!((third.call(2).unwrap(), snapshots(&disk)), ("8".into(), vec![0, 2]));
+    third.close().unwrap();
 }

@@ -361,7 +361,7 @@ fn the_book_of_an_earlier_time_comes_from_the_snapshot_before_it() {
     assert!(!early.status.success() && early.stderr.ends_with(b" are pruned\n"), "{early:?}");
 }
 
-/// `recorded_day` is the bare journal of a run with the made-up traders. `answers.txt` is what its follower has printed.
+/// `recorded_day` is the bare journal of a run with the made-up traders. `answers.txt` has its follower's lines.
 #[test]
 fn a_recorded_day_replays_to_the_same_answers() {
     let day = Path::new(env!("CARGO_MANIFEST_DIR")).join("recorded_day");

@@ -23,7 +23,8 @@ pub(crate) fn ask(to: SocketAddr, request: &str, body: &str) -> Option<(u16, Str
     let mut stream = TcpStream::connect(to).ok()?;
     let length = body.len();
     let head = format!(
-        "{request} HTTP/1.1\r\nHost: here\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: {length}"
+        "{request} HTTP/1.1\r\nHost: here\r\nConnection: close\r\n\
+         Content-Type: application/json\r\nContent-Length: {length}"
     );
     stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).ok()?;
     let mut answer = String::new();

@@ -67,6 +67,10 @@ pub(super) fn no_known_field(example: &str) -> Error {
     Error::new(format_args!("the type has none of the message's fields, such as `{example}`"))
 }
 
+pub(super) fn dropped_field(name: &str) -> Error {
+    Error::new(format_args!("the type would drop the field `{name}`"))
+}
+
 #[derive(Default)]
 pub(super) struct Audit<'de> {
     /// The numbers that the type has taken without saying what it expects, and that not every type can hold.
@@ -136,12 +140,10 @@ impl Audit<'_> {
                 *gained += change;
             }
         })?;
-        match gained.into_iter().find(|(_, gained)| *gained < 0) {
-            Some((name, _)) => {
-                Err(Error::new(format_args!("the type would drop the field `{name}`")))
-            }
-            None => Ok(()),
-        }
+        gained
+            .into_iter()
+            .find(|(_, gained)| *gained < 0)
+            .map_or(Ok(()), |(name, _)| Err(dropped_field(name)))
     }
 }
 

@@ -32,7 +32,9 @@ impl Output<'_> {
     fn put(&mut self, token: Token<'_>) {
         let somes = std::mem::take(&mut self.somes);
         match token {
-            Token::Type(_) | Token::Separator | Token::Last(_) => self.somes = somes,
+            Token::Type(_) | Token::Sequence(_) | Token::Separator | Token::Last(_) => {
+                self.somes = somes
+            }
             Token::Some => self.somes = somes + 1,
             Token::Null => {
                 (0..somes).for_each(|_| self.header(Header::Tag(SOME)));

@@ -7,7 +7,7 @@ use serde::de::{
     Unexpected, Visitor,
 };
 
-use super::audit::{Audit, no_known_field};
+use super::audit::{Audit, dropped_field, no_known_field};
 use super::cbor::{Input, malformed};
 use crate::codec::depth::{Depth, on_large_stack};
 use crate::codec::error::{Error, Result};
@@ -28,7 +28,7 @@ pub(crate) trait Value: Serialize + DeserializeOwned + Send {}
 
 impl<T: Serialize + DeserializeOwned + Send> Value for T {}
 
-/// What becomes of a field that the type neither reads nor writes.
+/// What becomes of a field that the type does not read.
 #[derive(Clone, Copy, PartialEq)]
 enum UnknownFields {
     Skipped,
@@ -408,20 +408,21 @@ impl<'de> Entries<'_, 'de> {
                 }
             }
             if !self.reader.input.accept_skipped()? {
-                self.note_if_doubtful(name, self.reader.is_buffered);
-                return Ok(true);
+                return self.check_known(name, self.reader.is_buffered).map(|()| true);
             }
         }
     }
 
-    /// Notes a name that the type may drop. A type that states no fields may do that if it `takes_any` name.
+    /// Fails if the type must not drop a field, and lacks this one. If it `takes_any` name, the audit decides.
     #[inline]
-    fn note_if_doubtful(&mut self, name: &'de str, takes_any: bool) {
-        if self.reader.unknown_fields == UnknownFields::Refused
-            && self.fields.map_or(takes_any, |fields| !fields.contains(&name))
-        {
-            self.reader.audit.doubtful.insert(name);
+    fn check_known(&mut self, name: &'de str, takes_any: bool) -> Result {
+        match self.fields {
+            _ if self.reader.unknown_fields == UnknownFields::Skipped => {}
+            Some(fields) if !fields.contains(&name) => return Err(dropped_field(name)),
+            None if takes_any => _ = self.reader.audit.doubtful.insert(name),
+            _ => {}
         }
+        Ok(())
     }
 
     fn end<T>(self, value: T) -> Result<T> {
@@ -452,7 +453,7 @@ impl<'de> de::MapAccess<'de> for Entries<'_, 'de> {
         let identifier = self.reader.identifier.take();
         if let Some(name) = identifier.filter(|_| self.fields.is_none()) {
             self.unknown.push(name);
-            self.note_if_doubtful(name, true);
+            self.check_known(name, true)?;
         }
         Ok(Some(key))
     }

@@ -119,7 +119,7 @@ impl<M: StateMachine> Builder<M> {
         self
     }
 
-    /// Sets how far back a [`Replay`](super::Replay) can begin: by default 7 days, within 1 GiB of snapshots and records.
+    /// Sets how far back a [`Replay`](super::Replay) can begin: by default 7 days, within 1 GiB of files.
     ///
     /// The machine prunes after each snapshot, and always keeps the last two, with the records behind them. In a stream
     /// with a limit, the history has at most half of that.
@@ -180,6 +180,8 @@ impl<M: StateMachine> Builder<M> {
     ///
     /// Its key stays [refused](super::Refusal::Skipped). The start saves a snapshot, so the next one does not need the
     /// option. A timer that panics fires again at the next record, so only a mended program gets past it.
+    ///
+    /// The start fails for a number behind the last record.
     pub fn skip(mut self, seq: impl Into<Seq>) -> Self {
         self.settings.repairs.skipped.push(seq.into());
         self
@@ -206,7 +208,7 @@ impl<M: StateMachine> Builder<M> {
     /// - [`BareJournal`](super::Error::BareJournal) or [`OtherMachine`](super::Error::OtherMachine) for the folder of
     ///   another program, and [`Snapshot`](super::Error::Snapshot) if the state's type does not fit.
     /// - [`Program`](super::Error::Program) if a function or a setting of the program is at fault.
-    /// - Those of [`Journal::open`](crate::journal::Journal::open), such as `InUse`, or `OtherType` for a changed input.
+    /// - Those of [`Journal::open`](crate::journal::Journal::open), such as `InUse` or `OtherType`.
     pub fn open(self) -> Result<Durable<M>> {
         let mut folder = self.folder?;
         folder.thread_start.clone_from(&self.thread_start);

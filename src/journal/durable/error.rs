@@ -163,17 +163,30 @@ impl fmt::Display for Refusal {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            // The journal's own advice is for its own users.
+            Self::Journal(JournalError::NeedsNames) => f.write_str(
+                "inputs are recorded in postcard, which cannot hold a type with serde's `tag`, `untagged` or `flatten`",
+            ),
+            Self::Journal(JournalError::OtherType { change, .. }) => write!(
+                f,
+                "the type of the inputs has changed: {change}; \
+                 undo that, or choose a new schema, and name the old machine in `previous`"
+            ),
+            Self::Journal(JournalError::Mirrored { folder }) => {
+                write!(f, "{folder:?} is the copy of a stream, which the builder's `stream` has to name")
+            }
             Self::Journal(error) => error.fmt(f),
             Self::BareJournal => f.write_str("the folder has a bare journal, and no state machine"),
             Self::OtherMachine { expected, found } => write!(
                 f,
                 "the folder has the machine {found:?}, not {expected:?}; \
-                 a later version reads an earlier one if it names that in `previous`"
+                 if that is an earlier version, name it in `previous`, and use it for a `Replay` of its records; \
+                 if it is a later one, upgrade this program"
             ),
             Self::Differs { first, last } => write!(
                 f,
                 "a replay of the records {first} to {last} gives other outputs or events than their first run: \
-                 `apply` has changed, or reads something outside of the state; \
+                 a rule has changed, or reads something outside of the state; \
                  run the old rules under the old schema, or start with `accept_difference({last})`"
             ),
             Self::Panicked { seq, message } => write!(
@@ -189,7 +202,7 @@ impl fmt::Display for Error {
             }
             Self::Ahead { last } => write!(f, "the events end earlier, at number {last}"),
             Self::Standby => {
-                f.write_str("this process is a standby, and another one may be the writer")
+                f.write_str("this process is a standby, which takes no calls, and has at most a stale state")
             }
             Self::Closed => f.write_str("the machine has closed"),
         }

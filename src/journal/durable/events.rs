@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use super::board::{Board, Published};
 use super::error::{Error, Result};
-use crate::codec::described;
-use crate::codec::error::catching;
+use super::tracker::decode;
 use crate::codec::message::Message;
 use crate::sync::{block_on, cooperative};
 
@@ -21,8 +20,8 @@ pub struct Events<E> {
     event: PhantomData<fn() -> E>,
 }
 
-/// The bytes of the next event. None at the end.
-type Found = Result<Option<Arc<[u8]>>>;
+/// The bytes of the next event, and whether this version has emitted it. None at the end.
+type Found = Result<Option<(Arc<[u8]>, bool)>>;
 
 impl<E: Message> Events<E> {
     pub(super) fn new(board: Arc<Board>, position: u64) -> Self {
@@ -42,8 +41,8 @@ impl<E: Message> Events<E> {
     ///
     /// # Errors
     ///
-    /// [`Lost`](Error::Lost), after which the next call goes on. [`Ahead`](Error::Ahead) for a position that the machine
-    /// has not reached. The error that has ended the machine, after its last event.
+    /// [`Lost`](Error::Lost), after which the next call goes on. [`Ahead`](Error::Ahead) for a position that the
+    /// machine has not reached. The error that has ended the machine, after its last event.
     pub fn recv(&mut self) -> Result<Option<(u64, E)>> {
         block_on(self.recv_async())
     }
@@ -77,19 +76,19 @@ impl<E: Message> Events<E> {
         if let Err(Error::Lost { last, .. }) = found {
             self.position = last;
         }
-        let Some(bytes) = found? else { return Ok(None) };
+        let Some((bytes, is_of_this_version)) = found? else { return Ok(None) };
         self.position += 1;
         let number = self.position;
-        let event = catching(|| described::read(&bytes));
-        Ok(Some((number, event.map_err(|_| Error::Lost { first: number, last: number })?)))
+        let event = decode(&bytes, is_of_this_version);
+        Ok(Some((number, event.ok_or(Error::Lost { first: number, last: number })?)))
     }
 }
 
-fn find(Published { log, is_current, end }: &Published, position: u64) -> Option<Found> {
+fn find(Published { log, earlier, is_current, end }: &Published, position: u64) -> Option<Found> {
     if position < log.last_dropped() {
         Some(Err(Error::Lost { first: position + 1, last: log.last_dropped() }))
     } else if position < log.last() {
-        Some(Ok(log.get(position + 1).cloned()))
+        Some(Ok(log.get(position + 1).map(|bytes| (bytes.clone(), position >= *earlier))))
     } else if position > log.last() && *is_current {
         Some(Err(Error::Ahead { last: log.last() }))
     } else {

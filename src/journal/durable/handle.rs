@@ -74,8 +74,8 @@ impl<M: StateMachine> Durable<M> {
     ///
     /// # Errors
     ///
-    /// [`KeyReused`](CallError::KeyReused) if the key came with another input. Inputs that differ only in the order
-    /// within a collection count as equal. Each other [`CallError`].
+    /// [`KeyReused`](CallError::KeyReused) if the key came with another input. The order within a `Vec`, a
+    /// `VecDeque` or a slice counts, and that within other collections does not. Each other [`CallError`].
     pub fn call_once(&self, key: impl AsRef<str>, input: M::Input) -> Result<M::Output, CallError> {
         self.submit_once(key, input)?.wait()
     }
@@ -173,7 +173,7 @@ impl<M: StateMachine> Durable<M> {
             .into())
     }
 
-    /// Runs a function on the state. It sees each call that has returned in this process, and nothing that is not stored.
+    /// Runs a function on the state. It sees each call that has returned in this process, and only stored ones.
     ///
     /// Reads run beside each other. No call is applied while one runs, so keep it short.
     ///
@@ -242,8 +242,8 @@ impl<M: StateMachine> Durable<M> {
 
     /// Returns whether this process takes calls. Without a stream, it is always the [`Writer`](Role::Writer).
     ///
-    /// A [`Standby`](Role::Standby) takes over when the writer ends. A [`Mirror`](Role::Mirror) does not: it is catching
-    /// up after a lost lease, or its replay has differed.
+    /// A [`Standby`](Role::Standby) takes over when the writer ends. A [`Mirror`](Role::Mirror) does not: it is
+    /// catching up after a lost lease, or its replay has differed.
     pub fn role(&self) -> Role {
         self.0.hub.board.status.lock().role.unwrap_or_default()
     }

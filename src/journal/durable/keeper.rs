@@ -112,6 +112,7 @@ impl<M: StateMachine> Keeper<M> {
                 Err(error) => return Err(error),
             };
             log!(WARN, cause = error; "the machine follows its stream again");
+            board.events.lock().is_current = false;
             board.set_store(None);
             board.set_role(crate::journal::stats::Role::Mirror);
         }
@@ -145,6 +146,7 @@ impl<M: StateMachine> Keeper<M> {
             return Err(Error::BareJournal);
         }
         let (folder, last) = (self.folder.clone(), journal.last());
+        self.settings.repairs.check(last)?;
         if last == Seq::ZERO && folder.snapshots()?.is_empty() {
             journal.save(last, self.first_snapshot()?)?;
         }

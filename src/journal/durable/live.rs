@@ -16,10 +16,9 @@ use super::pending::Caller;
 use super::settings::{Settings, Unsaved};
 use super::state_lock::TURN;
 use super::step::{CallOf, catching_at, step};
-use super::tracker::{Tracker, digest_of};
+use super::tracker::{Tracker, decode, digest_of_input};
 use crate::Seq;
 use crate::codec::described;
-use crate::codec::error::catching;
 use crate::engine::now;
 use crate::journal::entry::{Entry, Record};
 use crate::journal::error::{Error as JournalError, Result as JournalResult};
@@ -92,6 +91,7 @@ impl<M: StateMachine> Live<M> {
         let tracker = shared_tracker.lock();
         hub.board.events.change(|events| {
             events.log = tracker.events.clone();
+            events.earlier = tracker.earlier_events;
             events.is_current = true;
         });
         let mut live = Self {
@@ -127,16 +127,17 @@ impl<M: StateMachine> Live<M> {
         if let Some(&place) = self.open_keys.get(&key.text)
             && let (_, Record::Message(first)) = &self.block[place]
         {
-            let is_same = digest_of(&first.input) == digest_of(&call.input);
+            let is_same = digest_of_input(&first.input) == digest_of_input(&call.input);
             return if is_same { Ok(Lookup::Open) } else { Err(CallError::KeyReused) };
         }
 
         let mut tracker = self.tracker.lock();
         if let Some(kept) = tracker.keys.get(&key.text) {
-            if kept.version == tracker.version && kept.input_digest != digest_of(&call.input) {
+            if kept.version == tracker.version && kept.input_digest != digest_of_input(&call.input)
+            {
                 return Err(CallError::KeyReused);
             }
-            return Ok(Lookup::Applied(first_answer(kept)));
+            return Ok(Lookup::Applied(first_answer(kept, &tracker)));
         }
         key.uptime = self.uptime.now();
         if tracker.keys.make_room(key.uptime, self.open_keys.len(), &self.settings.limits) {
@@ -175,7 +176,7 @@ impl<M: StateMachine> Live<M> {
 
     /// Publishes what was applied in so much time, and asks for a snapshot if one is due.
     ///
-    /// The state is still locked, so that a read is never ahead of the events. The result names the waiters to wake then.
+    /// The state is still locked, so that a read is never ahead of the events. The waiters are woken after that.
     fn publish(&mut self, tracker: &Tracker, took: Duration) -> News {
         let board = &self.hub.board;
         let mut status = board.status.lock();
@@ -275,7 +276,12 @@ impl<M: StateMachine> Applier<CallOf<M>> for Live<M> {
         }
 
         for (text, mut caller) in self.repeats.drain(..) {
-            caller.answer(tracker.keys.get(&text).map_or(Err(CallError::Unknown), first_answer));
+            caller.answer(
+                tracker
+                    .keys
+                    .get(&text)
+                    .map_or(Err(CallError::Unknown), |it| first_answer(it, &tracker)),
+            );
         }
         Ok(())
     }
@@ -306,7 +312,7 @@ impl<M: StateMachine> Applier<CallOf<M>> for Live<M> {
     }
 }
 
-fn first_answer<O: described::Value>(kept: &Kept) -> Result<O, CallError> {
+fn first_answer<O: described::Value>(kept: &Kept, tracker: &Tracker) -> Result<O, CallError> {
     let bytes = kept.output.as_ref().ok_or(Refusal::Skipped)?;
-    catching(|| described::read(bytes)).map_err(|_| CallError::Applied)
+    decode(bytes, kept.version == tracker.version).ok_or(CallError::Applied)
 }

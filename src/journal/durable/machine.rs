@@ -17,6 +17,7 @@ use crate::codec::message::Message;
 /// number, ask another service, or depend on a setting or on the order of a `HashMap`. Put such values into the input.
 ///
 /// A snapshot has the fields of the state by name, in CBOR. A field with `#[serde(skip)]` comes back as its default.
+/// Do not use `#[serde(untagged)]` for variants that look alike: they come back as the first one, unnoticed.
 pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Names the types and the rules of this version, such as `seats/1`. It has at most 245 bytes.
     const SCHEMA: &str;
@@ -39,7 +40,7 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Takes all timers that are due at [`cx.time()`](Context::time).
     ///
     /// It runs before the first record whose time has reached [`next_timer`](Self::next_timer). If no input comes, the
-    /// journal records a tick.
+    /// journal records a tick. While it leaves a timer due, the journal records ten ticks a second.
     fn on_timer(&mut self, cx: &mut Context<Self>) {
         let _ = cx;
     }

@@ -5,17 +5,18 @@ use super::history::{History, Records};
 use super::machine::{Context, Previous, StateMachine};
 use super::snapshot::Draft;
 use super::step::{CallOf, step};
+use crate::base::log;
 use crate::codec::error::{Error as CodecError, catching};
 
 impl<M> Previous<M> {
     /// Names the machine `Old` by the function that converts its state.
     ///
-    /// The function runs at each start and for each snapshot, until `M` has saved one. So it has to give the same result
-    /// each time. The keys and the kept events stay, and `M` reads their outputs and events by the names of the fields.
+    /// The function runs at each start and for each snapshot, until `M` has saved one. So it has to give the same
+    /// result each time. The keys and the kept events stay, and `M` reads these by the names of their fields.
     pub fn new<Old: StateMachine>(convert: impl FnOnce(Old) -> M + 'static) -> Self {
         Self(Box::new(|history| {
             let old = last_state::<Old>(history)?;
-            history.tracker.version += 1;
+            history.tracker.note_upgrade();
             catching::<_, CodecError>(|| Ok(convert(old))).map_err(Error::of_program)
         }))
     }
@@ -55,8 +56,15 @@ fn last_state<M: StateMachine>(history: &mut History) -> Result<M> {
         Err(error) => return Err(error),
         // The snapshot is of this version, so that it can still start.
         Ok(_) if history.is_for_writer && history.tracker.point.seq > before => {
-            history.boundary =
-                Some(Draft::new(M::SCHEMA, &history.tracker, &machine)?.read_back::<M>()?);
+            match Draft::new(M::SCHEMA, &history.tracker, &machine).and_then(Draft::read_back::<M>)
+            {
+                Ok(bytes) => history.boundary = Some(bytes),
+                // The conversion may mend the state.
+                Err(error) => {
+                    log!(WARN, cause = error; "the new version saves the snapshot, so the old one cannot start again");
+                    history.tracker.is_repaired = true;
+                }
+            }
         }
         Ok(_) => {}
     }

@@ -63,7 +63,8 @@ impl<M: StateMachine> Replay<M> {
     /// # Errors
     ///
     /// The journal's [`Pruned`](crate::journal::Error::Pruned) for a number before the kept history, and its
-    /// [`Ahead`](crate::journal::Error::Ahead) for one behind the last record. Each other error of a recovery.
+    /// [`Ahead`](crate::journal::Error::Ahead) for one behind the last record. Its
+    /// [`NoJournal`](crate::journal::Error::NoJournal) before the first writer. Each other error of a recovery.
     pub fn open(folder: impl AsRef<Path>, after: Seq) -> Result<Self> {
         Folder::at(folder.as_ref())?.replay(after)
     }
@@ -98,6 +99,8 @@ impl<M: StateMachine> Replay<M> {
     }
 
     /// Has the copy skip the record with this number, as the writer was [told](super::Builder::skip) to.
+    ///
+    /// No copy opens between a repaired record and the snapshot of that repair. Open it before the record, and step on.
     pub fn skip(&mut self, seq: impl Into<Seq>) {
         self.tracker.repairs.skipped.push(seq.into());
     }

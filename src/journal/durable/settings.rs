@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use super::error::{Error, Result};
 use crate::Seq;
 
 const DAY: Duration = Duration::from_hours(24);
@@ -96,6 +97,18 @@ impl Settings {
             || unsaved.bytes >= self.segment_bytes().max(snapshot_bytes)
             || unsaved.records >= self.snapshot_records
             || time >= unsaved.due_at()
+    }
+}
+
+impl Repairs {
+    /// Fails if a repair names a record that is yet to come. A later restart would skip a call that was answered.
+    pub(super) fn check(&self, last: Seq) -> Result {
+        match self.accepted.iter().chain(&self.skipped).find(|seq| **seq > last) {
+            Some(seq) => Err(Error::of_program(format!(
+                "`skip` or `accept_difference` names the number {seq}, and the last record is {last}"
+            ))),
+            None => Ok(()),
+        }
     }
 }
 

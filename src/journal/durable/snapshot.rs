@@ -14,7 +14,7 @@ use super::tracker::{Point, Tracker};
 use crate::Seq;
 use crate::base::varint;
 use crate::codec::described::{self, Value};
-use crate::codec::digest::{TypeNames, digest};
+use crate::codec::digest::{Counting, digest};
 use crate::codec::error::catching;
 use crate::journal::files::Time;
 
@@ -28,6 +28,8 @@ struct Header<'a> {
     nanos: u64,
     digest: u64,
     checked: Seq,
+    /// The number of the last event of an earlier version.
+    earlier_events: u64,
     dropped_events: u64,
     events: usize,
     keys: usize,
@@ -76,6 +78,7 @@ impl Snapshot {
         );
         tracker.version = header.version;
         tracker.events = EventLog::after(header.dropped_events);
+        tracker.earlier_events = header.earlier_events;
         for _ in 0..header.events {
             let event: &[u8] = input.take()?;
             tracker.events.push(event.into(), limits.map_or(0, |it| it.event_bytes));
@@ -131,6 +134,7 @@ impl Draft {
             nanos: Time::from(point.time).into(),
             digest: point.digest,
             checked: point.checked,
+            earlier_events: tracker.earlier_events,
             dropped_events: events.last_dropped(),
             events: events.iter().len(),
             keys: keys.iter().len(),
@@ -175,7 +179,7 @@ fn put(value: &impl Serialize, bytes: &mut Vec<u8>) {
 }
 
 fn digest_of(seq: Seq, state: &impl Serialize) -> Result<u64> {
-    catching(|| digest(state, TypeNames::Counted)).map_err(|it| misfit(seq, it))
+    catching(|| digest(state, Counting::TypeNames)).map_err(|it| misfit(seq, it))
 }
 
 fn misfit(seq: Seq, cause: impl Display) -> Error {
@@ -184,8 +188,8 @@ fn misfit(seq: Seq, cause: impl Display) -> Error {
 
 /// Returns the snapshot of any machine as one line of JSON. [`snapshot_at`](crate::journal::snapshot_at) loads it.
 ///
-/// The JSON has the form `{"seq":7,"schema":"seats/1","keys":3,"events":0,"state":…}`, with the count of the kept keys,
-/// and the number of the last event. A map's key that is no text becomes one, and so does a float that is not finite.
+/// The JSON has the form `{"seq":7,"schema":"seats/1","keys":3,"events":0,"state":…}`, with the count of the kept
+/// keys, and the last event's number. A map's key that is no text becomes one, and so does a float that is not finite.
 ///
 /// # Errors
 ///

@@ -42,7 +42,7 @@ pub(super) fn follow<M: StateMachine>(
 ) -> Result<(Arc<Mirror>, Option<History>)> {
     let mirror = Arc::new(folder.clone().mirror(stream)?);
     hub.board.set_store(Some(mirror.clone()));
-    block_on(mirror.caught_up())?;
+    settings.repairs.check(block_on(mirror.caught_up())?)?;
     let stand_by = {
         let (mirror, board) = (mirror.clone(), hub.board.clone());
         move || {

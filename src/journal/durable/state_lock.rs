@@ -43,13 +43,21 @@ impl<T> StateLock<T> {
         if *self.unlocked.lock() {
             block_on_timeout(TURN, self.tasks.until(|count| (*count == 0).then_some(())));
         }
+        let _unlocked = Unlocked(self);
         let mut guard = self.lock.write();
         let result = change(&mut guard);
         RwLockWriteGuard::unlock_fair(guard);
-
-        let has_tasks = *self.tasks.lock() > 0;
-        self.unlocked.change(|had_tasks| *had_tasks = has_tasks);
         result
+    }
+}
+
+/// Wakes the tasks, also after a panic.
+struct Unlocked<'a, T>(&'a StateLock<T>);
+
+impl<T> Drop for Unlocked<'_, T> {
+    fn drop(&mut self) {
+        let has_tasks = *self.0.tasks.lock() > 0;
+        self.0.unlocked.change(|had_tasks| *had_tasks = has_tasks);
     }
 }
 

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use super::call::Call;
 use super::error::{Error, Result};
 use super::machine::{Context, StateMachine};
-use super::tracker::{Tracker, digest_of};
+use super::tracker::{Tracker, digest_of_input};
 use crate::Seq;
 use crate::codec::error::panic_message;
 use crate::journal::entry::{Entry, Record};
@@ -23,7 +23,8 @@ pub(super) fn step<M: StateMachine>(
     let record = match record {
         Record::Message(Call { digest, key, input, .. }) => {
             digest.map_or(Ok(()), |recorded| tracker.check(recorded))?;
-            keyed = key.filter(|_| tracker.limits.is_some()).map(|key| (key, digest_of(&input)));
+            keyed =
+                key.filter(|_| tracker.limits.is_some()).map(|key| (key, digest_of_input(&input)));
             Record::Message(input)
         }
         Record::Tick => Record::Tick,
@@ -53,12 +54,15 @@ pub(super) fn run<M: StateMachine>(
     if machine.next_timer().is_some_and(|deadline| deadline <= cx.time()) {
         machine.on_timer(cx);
     }
+    let mut output = None;
     match record {
-        Record::Message(input) => return Some(machine.apply(input, cx)),
+        Record::Message(input) => output = Some(machine.apply(input, cx)),
         Record::Gap(missed) => machine.on_gap((missed > 0).then_some(missed), cx),
         Record::Tick => {}
     }
-    None
+    // A deadline that cannot be computed is the fault of this record, and not of the next.
+    machine.next_timer();
+    output
 }
 
 /// Runs the machine's code for a record.

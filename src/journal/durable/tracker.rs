@@ -11,7 +11,7 @@ use super::keys::{Kept, Keys};
 use super::settings::{Limits, Repairs};
 use crate::Seq;
 use crate::codec::described;
-use crate::codec::digest::{TypeNames, digest, mix};
+use crate::codec::digest::{Counting, digest, mix};
 use crate::codec::error::catching;
 
 /// What a value is, for the digest.
@@ -46,10 +46,12 @@ pub(super) struct Tracker {
     pub(super) version: u32,
     pub(super) keys: Keys,
     pub(super) events: EventLog,
+    /// The number of the last event of an earlier version.
+    pub(super) earlier_events: u64,
     /// None in a follower, which keeps neither keys nor events.
     pub(super) limits: Option<Limits>,
     pub(super) repairs: Repairs,
-    /// Whether one of the repairs was needed.
+    /// Whether the start has to save this version's state, since the next replay would need a repair.
     pub(super) is_repaired: bool,
     encoded: Vec<u8>,
 }
@@ -61,6 +63,7 @@ impl Tracker {
             version: 0,
             keys: Keys::new(),
             events: EventLog::default(),
+            earlier_events: 0,
             limits,
             repairs: Repairs::default(),
             is_repaired: false,
@@ -79,6 +82,11 @@ impl Tracker {
         self.point.digest = 0;
         self.point.checked = self.point.seq;
         Ok(())
+    }
+
+    pub(super) fn note_upgrade(&mut self) {
+        self.version += 1;
+        self.earlier_events = self.events.last();
     }
 
     /// Moves to a record. Returns whether the machine applies it.
@@ -111,14 +119,27 @@ impl Tracker {
     }
 
     fn add_to_digest(&mut self, kind: u64, value: &impl Serialize) {
-        let words = [kind, self.point.seq.get(), digest_of(value)];
+        let words = [kind, self.point.seq.get(), digest_of(value, Counting::OnlyData)];
         self.point.digest = words.into_iter().fold(self.point.digest, mix);
     }
 }
 
+/// Returns the digest by which a repeat is compared with its first call.
+pub(super) fn digest_of_input(input: &impl Serialize) -> u64 {
+    digest_of(input, Counting::OrderOfLists)
+}
+
 /// Returns 0 for a value that cannot be serialized.
-pub(super) fn digest_of(value: &impl Serialize) -> u64 {
-    catching(|| digest(value, TypeNames::Ignored)).unwrap_or(0)
+fn digest_of(value: &impl Serialize, counting: Counting) -> u64 {
+    catching(|| digest(value, counting)).unwrap_or(0)
+}
+
+/// Reads a kept output or event. Only a later version may drop a field of it.
+pub(super) fn decode<T: described::Value>(bytes: &[u8], is_of_this_version: bool) -> Option<T> {
+    catching(
+        || if is_of_this_version { described::read_whole(bytes) } else { described::read(bytes) },
+    )
+    .ok()
 }
 
 /// Returns no bytes for a value that cannot be serialized.

@@ -83,7 +83,7 @@ pub(crate) struct Book {
     fills_kept: u16,
     /// The ranks of the orders of each side.
     queues: [BTreeSet<(u32, u64)>; 2],
-    last_notice: u64,
+    pub(crate) last_notice: u64,
 }
 
 impl StateMachine for Book {
@@ -124,10 +124,6 @@ impl StateMachine for Book {
 impl Book {
     pub(crate) fn new(fills_kept: u16) -> Self {
         Self { fills_kept, ..Self::default() }
-    }
-
-    pub(crate) fn last_notice(&self) -> u64 {
-        self.last_notice
     }
 
     /// Returns a line with the resting orders of a client.

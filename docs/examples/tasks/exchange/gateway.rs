@@ -79,15 +79,9 @@ async fn serve(mut socket: TcpStream, book: Durable<Book>, names: Names) -> Opti
     let (sender, replaced) = oneshot::channel();
     names.lock().ok()?.retain(|_, sender| !sender.is_closed());
     names.lock().ok()?.insert(name.clone(), sender);
-    let notices = book.events_after(book.read_async(Book::last_notice).await.ok()?);
-    let mut client = Client {
-        name,
-        book,
-        notices,
-        output: BufWriter::new(output),
-        wants_fills: false,
-        last: None,
-    };
+    let notices = book.events_after(book.read_async(|book| book.last_notice).await.ok()?);
+    let output = BufWriter::new(output);
+    let mut client = Client { name, book, notices, output, wants_fills: false, last: None };
     tokio::select! {
         _ = client.converse(&mut input) => {}
         _ = replaced => {}
@@ -144,7 +138,7 @@ impl Client<'_> {
             None => USAGE.into(),
         };
         let (lines, notices) =
-            self.book.read_async(|book| (answer(book), book.last_notice())).await.ok()?;
+            self.book.read_async(|book| (answer(book), book.last_notice)).await.ok()?;
         self.pass_notices(notices).await?;
         self.wants_fills |= seen.is_some();
         self.write(lines).await
@@ -169,11 +163,10 @@ impl Client<'_> {
 
     async fn pass(&mut self, Notice { client, line }: Notice) -> Option<()> {
         match line {
-            Line::Answer(text) if client == self.name => self.write(text).await,
-            Line::Fill(fill) if client == self.name && self.wants_fills => {
-                self.write(fill.to_string()).await
-            }
-            _ => Some(()),
+            _ if client != self.name => Some(()),
+            Line::Answer(text) => self.write(text).await,
+            Line::Fill(fill) if self.wants_fills => self.write(fill.to_string()).await,
+            Line::Fill(_) => Some(()),
         }
     }
 
@@ -207,11 +200,8 @@ fn parse(line: &str) -> Option<Request> {
 
 fn parse_without_id(line: &str) -> Option<Request> {
     let place = |side, price: &str, seconds: &str| {
-        let life_ms = Duration::try_from_secs_f64(seconds.parse().ok()?)
-            .ok()?
-            .as_millis()
-            .try_into()
-            .unwrap_or(u32::MAX);
+        let life = Duration::try_from_secs_f64(seconds.parse().ok()?).ok()?;
+        let life_ms = life.as_millis().try_into().unwrap_or(u32::MAX);
         Some(Request::Place { side, price: price.parse().ok()?, life_ms })
     };
     match line.split_whitespace().collect::<Vec<_>>()[..] {

@@ -1,4 +1,4 @@
-//! A small exchange that survives `kill -9`: gateways, a book with orders that expire, and a second process that follows.
+//! A small exchange that survives `kill -9`: gateways, a book with orders that expire, and a process that follows.
 //!
 //! ```text
 //!   clients ──▶ gateways ──▶ Durable<Book> ──▶ events ──▶ gateways ──▶ clients
@@ -35,8 +35,8 @@ use std::time::{Duration, SystemTime};
 use std::{env, io};
 
 use mainspring::Seq;
-use mainspring::journal::durable::{Durable, Error, Replay};
-use mainspring::journal::{self, Role};
+use mainspring::journal::Role;
+use mainspring::journal::durable::{Durable, Replay};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
@@ -71,7 +71,8 @@ fn open(options: &Options) -> Result<Durable<Book>> {
         .history(WEEK, options.history_bytes);
     #[cfg(feature = "jetstream")]
     if let Some(url) = &options.stream {
-        let book = builder.stream(journal::Stream::at(url)?.lease(options.lease)).open()?;
+        let stream = mainspring::journal::Stream::at(url)?.lease(options.lease);
+        let book = builder.stream(stream).open()?;
         print_line(format!("process {} stands by", process::id()));
         return Ok(book);
     }
@@ -133,26 +134,14 @@ fn show_at(folder: &str, time: SystemTime) -> Result {
     Ok(())
 }
 
-/// Keeps a copy of the book, and prints what each client is told.
+/// Keeps a copy of the book, and prints what each client is told. It fails if it falls behind the history.
 fn follow(folder: &str, after: Seq) -> Result {
     // This only ties the process to its parent.
     std::thread::spawn(|| {
         io::copy(&mut io::stdin(), &mut io::sink()).ok();
         process::exit(0)
     });
-    let mut copy = Replay::open(folder, after);
-    loop {
-        match copy.and_then(print_answers) {
-            // A follower that has fallen behind the pruning goes on at the present.
-            Err(Error::Journal(journal::Error::Pruned { .. })) => {
-                copy = Replay::open_at(folder, SystemTime::now());
-            }
-            end => return Ok(end?),
-        }
-    }
-}
-
-fn print_answers(mut copy: Replay<Book>) -> std::result::Result<(), Error> {
+    let mut copy = Replay::<Book>::open(folder, after)?;
     loop {
         let step = copy.recv()?;
         for (_, Notice { client, line }) in step.events {
