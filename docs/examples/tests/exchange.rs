@@ -87,7 +87,7 @@ impl Drop for Exchange {
 #[test]
 fn after_a_kill_the_exchange_and_its_follower_have_the_same_book() {
     let folder = tempfile::tempdir().unwrap();
-    let mut exchange = Exchange::start(folder.path());
+    let exchange = Exchange::start(folder.path());
     let (mut buyer, mut seller) = (exchange.client("buyer"), exchange.client("seller"));
     assert!(buyer("anything").starts_with("say: "));
     assert_eq!(
