@@ -108,7 +108,7 @@ pub(crate) fn digest<T: Serialize>(value: &T, counting: Counting) -> Result<u64>
     tokenize(value, &mut |token| match token {
         Token::Type(_) if counting != Counting::TypeNames => {}
         Token::Sequence(of) if counting == Counting::OrderOfLists => {
-            digester.level.is_ordered = is_list(of)
+            digester.level.is_ordered = is_list(of);
         }
         Token::Number(Number::Float(bits)) if f64::from_bits(bits).is_nan() => {
             digester.add(Token::Number(NAN));

@@ -136,7 +136,7 @@ impl Model {
                     );
                 }
                 Event::Repaid(count) => {
-                    balance -= loans.remove(&count).expect("a timer has fired twice")
+                    balance -= loans.remove(&count).expect("a timer has fired twice");
                 }
                 Event::Missed(_) => panic!("a call has left a gap"),
             }
@@ -155,9 +155,9 @@ fn no_answer_changes_no_call_is_applied_twice_and_no_event_is_lost_or_doubled() 
         let upgrade = rng.usize(1..10);
         for life in 0..10 {
             if life < upgrade {
-                model.live::<Bank>(&disk, &mut rng)
+                model.live::<Bank>(&disk, &mut rng);
             } else {
-                model.live::<Branch>(&disk, &mut rng)
+                model.live::<Branch>(&disk, &mut rng);
             }
             disk = if rng.bool() {
                 disk.after_power_loss(rng.u64(..1000))

@@ -18,7 +18,7 @@ fn hold_saves(rules: Rules) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
     let ((entered, entries), (permit, permits)) = (mpsc::channel(), mpsc::channel());
     let permits = Mutex::new(permits);
     rules.set(|it| {
-        it.on_save = Some(Arc::new(move || _ = entered.send(()).map(|()| permits.lock().recv())))
+        it.on_save = Some(Arc::new(move || _ = entered.send(()).map(|()| permits.lock().recv())));
     });
     (entries, permit)
 }

@@ -33,7 +33,7 @@ impl Output<'_> {
         let somes = std::mem::take(&mut self.somes);
         match token {
             Token::Type(_) | Token::Sequence(_) | Token::Separator | Token::Last(_) => {
-                self.somes = somes
+                self.somes = somes;
             }
             Token::Some => self.somes = somes + 1,
             Token::Null => {
