@@ -18,7 +18,8 @@ impl Repository {
             format!("Before.\n<!-- figures: {name} -->\nold\n<!-- end of figures -->\nAfter.\n")
         };
         let parts = "engine ordered busy busy-calls cores chat-server durable exchange barrier latency bytes \
-            journal node          brokers services feed distance topics idle-nodes objects sp c supervise membership route";
+                     journal node brokers services feed distance topics idle-nodes objects sp c supervise \
+                     membership route";
         let repository = Self(tempfile::tempdir().unwrap());
         fs::create_dir(repository.0.path().join("docs")).unwrap();
         fs::create_dir(repository.0.path().join("perf")).unwrap();
