@@ -15,4 +15,6 @@ mod tests;
 pub(crate) use cbor::write;
 #[cfg(all(feature = "journal", unix))]
 pub(crate) use json::to_json;
-pub(crate) use read::{Value, read, read_back, read_whole};
+#[cfg(all(feature = "journal", unix))]
+pub(crate) use read::{Value, read_whole};
+pub(crate) use read::{read, read_back};
