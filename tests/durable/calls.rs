@@ -110,13 +110,12 @@ fn a_task_that_reads_blocks_no_executor_and_gets_in_within_a_block() {
     disk.wait_for_stalled_sync();
     let block = Vec::from_iter((0..500).map(|_| bank.submit(Input::Add(1)).unwrap()));
 
-    // Each call of `apply` waits for the test, and so takes longer than a turn.
+    // Each call of `apply` waits for the test.
     let ((entered, entries), (permit, permits)) = (mpsc::channel(), mpsc::channel());
     let permits = Mutex::new(permits);
     let hook = move || {
         entered.send(()).ok();
         permits.lock().recv().ok();
-        std::thread::sleep(Duration::from_micros(250));
     };
     rules.set(|it| it.on_apply = Some(Arc::new(hook)));
     disk.stall(false);
@@ -126,8 +125,15 @@ fn a_task_that_reads_blocks_no_executor_and_gets_in_within_a_block() {
 
     let mut read = Box::pin(bank.read_async(|bank| bank.count));
     assert!(smol::block_on(poll_once(&mut read)).is_none());
+
+    // Until the read has ended, each further call takes longer than a turn. The whole block would take 50 s.
+    let (is_reading, reading) = mpsc::channel::<()>();
+    let reading = Mutex::new(reading);
+    let hook = move || _ = reading.lock().recv_timeout(Duration::from_millis(100)).ok();
+    rules.set(|it| it.on_apply = Some(Arc::new(hook)));
     drop(permit);
-    assert!((2..=501).contains(&smol::block_on(read).unwrap()));
+    assert!((2..501).contains(&smol::block_on(read).unwrap()));
+    drop(is_reading);
     block.into_iter().for_each(|it| _ = it.wait().unwrap());
 }
 

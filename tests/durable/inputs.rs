@@ -6,7 +6,7 @@ use mainspring::journal::durable::{CallError, Durable};
 use mainspring::{Progress, Sender};
 
 use crate::bank::{Bank, Event, Input, assert_fails, balance, crash, drain, on};
-use crate::disk::{Fault, Simulated};
+use crate::disk::{Fault, Simulated, State};
 
 /// A key, and an amount.
 type Job = (&'static str, i64);
@@ -46,11 +46,17 @@ fn a_repeat_is_not_handled_if_the_block_of_its_first_job_is_lost() {
     let before = bank.submit(Input::Add(1)).unwrap();
     disk.wait_for_stalled_sync();
     let seqs = [(); 2].map(|()| jobs.send_stamped(("a", 5)).unwrap());
-    disk.state().fault_at = Some(("write", Fault::Once));
+    {
+        // The stalled sync succeeds, and the next one fails.
+        let mut state = disk.state();
+        let fail = |state: &mut State| state.fault_at = Some(("sync", Fault::Once));
+        state.meddling = Some((state.calls.len() + 1, Arc::new(fail)));
+    }
     disk.stall(false);
 
-    before.wait().ok();
+    before.wait().unwrap();
     assert!(seqs.iter().all(|seq| handled.wait_handled(*seq).is_err()));
+    assert_eq!(bank.stats().repeats, 1);
 }
 
 #[test]
