@@ -5,6 +5,7 @@
 mod container;
 mod demo;
 mod journal;
+mod modes;
 #[path = "../support/namespaces.rs"]
 mod namespaces;
 #[path = "../support/nats.rs"]

@@ -46,17 +46,21 @@ pub(crate) use subscribe::{Args as SubscribeArgs, run as subscribe};
 use std::io::{self, Write};
 
 use mainspring::node::Secret;
+use rustix::fs::{FileType, Mode, fchmod, fstat};
 use serde_json::json;
 
 use super::json::print_line;
+use super::terminal::say;
 
 /// Print a new secret, for the nodes of one cluster.
 ///
 /// Nodes on several machines need a common secret. Give it to each of them in a file that only its
 /// user can read (--secret-file), or in the variable MAINSPRING_SECRET. A secret also serves as a
 /// token for a router.
+///
+/// If standard output is an empty file, that file gets the mode 600.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  (umask 077; mainspring secret > cluster.secret)")]
+#[command(after_help = "Example:\n  mainspring secret > cluster.secret")]
 pub(crate) struct SecretArgs {
     /// Print a JSON object with the field "secret". A secret file has the secret alone
     #[arg(long)]
@@ -64,6 +68,9 @@ pub(crate) struct SecretArgs {
 }
 
 pub(crate) fn secret(args: &SecretArgs) -> Result<(), Error> {
+    if let Err(error) = protect_stdout() {
+        say(format_args!("warning: other users may be able to read the file: {error}"));
+    }
     let secret = Secret::generate().to_string();
     let printed = if args.json {
         print_line(&json!({"secret": secret}))
@@ -71,4 +78,14 @@ pub(crate) fn secret(args: &SecretArgs) -> Result<(), Error> {
         writeln!(io::stdout(), "{secret}")
     };
     printed.map_err(Error::Output)
+}
+
+/// Closes an empty file behind standard output to other users. A file with content has the rights that its user chose.
+fn protect_stdout() -> io::Result<()> {
+    let found = fstat(io::stdout())?;
+    let is_new = FileType::from_raw_mode(found.st_mode).is_file() && found.st_size == 0;
+    if is_new && found.st_mode & 0o077 != 0 {
+        fchmod(io::stdout(), Mode::RUSR | Mode::WUSR)?;
+    }
+    Ok(())
 }

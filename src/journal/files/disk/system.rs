@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant, SystemTime};
@@ -116,7 +116,7 @@ fn sync_parents_of(folder: &Path, sync: impl Fn(&File) -> io::Result<()>) -> io:
 
 impl Disk for SystemDisk {
     fn make_folder(&self) -> io::Result<()> {
-        fs::create_dir_all(&self.place.path)
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.place.path)
     }
 
     fn sync_parents(&self) -> io::Result<()> {
