@@ -6,6 +6,7 @@
 //! | `deadlines` | which key is due when |
 //! | `http` | requests, refusals and the upgrade to a WebSocket |
 //! | `log` | events for the crate `tracing` |
+//! | `origin` | the origins of web pages |
 //! | `tls` | certificates in PEM form, and the algorithms of TLS |
 //! | `varint` | numbers on the wire, seven bits a byte |
 
@@ -14,6 +15,8 @@ mod deadlines;
 #[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
 pub(crate) mod http;
 mod log;
+#[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
+pub(crate) mod origin;
 #[cfg(any(
     all(feature = "jetstream", unix),
     feature = "net",

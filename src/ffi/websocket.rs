@@ -33,7 +33,8 @@ impl From<WebsocketError> for Failure {
 /// Begins to connect to a router at ws://host:port or wss://host:port, which need not be there yet. The caller owns the
 /// connector. Blocks only to read the system's certificates. Any threads.
 ///
-/// The settings have the form "key=value". The keys are name, token, and trust (certificates as PEM text).
+/// The settings have the form "key=value". The keys are name, token, trust (certificates as PEM text), and plain_token
+/// (true lets ws:// send the token to another machine).
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_connector_new(
     exchange: Option<&mainspring_exchange>,
@@ -46,6 +47,8 @@ extern "C" fn mainspring_connector_new(
             Ok(match setting.key {
                 "name" => Some(builder.name(setting.value)),
                 "token" => Some(builder.token(setting.parse()?)),
+                "plain_token" if setting.parse()? => Some(builder.plain_token()),
+                "plain_token" => Some(builder),
                 "trust" => Some(builder.trust(setting.value.as_bytes())),
                 _ => None,
             })
@@ -127,13 +130,13 @@ fn listener_builder(settings: mainspring_texts) -> Outcome<ListenerBuilder> {
     }
 }
 
-/// Listens at ws://host:port or wss://host:port. Beyond loopback that needs tokens, or the setting open. The caller
-/// owns the listener. Blocks to look a host name up. Any threads.
+/// Listens at ws://host:port or wss://host:port. That needs tokens or the setting open, unless the address is of the
+/// loopback, and the exchange neither belongs to a node nor has a token for its upstream. The caller owns the
+/// listener. Blocks to look a host name up. Any threads.
 ///
 /// The settings have the form "key=value". The keys are tokens (the text of a router's file), open (observe or all),
 /// allow_origin, allow_host, tls_cert and tls_key (PEM text), clients_max, contracts_max, memory_max (bytes),
-/// idle_timeout_ms, and page and show_clients
-/// (true or false).
+/// idle_timeout_ms, and page and show_clients (true or false).
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_listener_new(
     exchange: Option<&mainspring_exchange>,

@@ -35,6 +35,9 @@ pub(super) struct Shared {
     pub(super) limits: Limits,
     /// That of `limits`, or of the upstream.
     state_max: AtomicUsize,
+    /// Whether a connector has had a token for the upstream. It is set before that token is sent.
+    #[cfg(feature = "websocket")]
+    pub(super) has_token: std::sync::OnceLock<()>,
     pub(super) arrivals: Arc<Arrivals>,
     /// The state that has to arrive before this node leaves.
     pub(super) required: Mutex<Option<Receipt>>,
@@ -72,6 +75,8 @@ impl Shared {
             registry,
             limits,
             state_max: AtomicUsize::new(limits.state_max),
+            #[cfg(feature = "websocket")]
+            has_token: std::sync::OnceLock::new(),
             arrivals: Arc::default(),
             required: Mutex::default(),
             permit: quorum.map(|quorum| Box::new(NodePermit { quorum, until: Mutex::default() })),

@@ -111,8 +111,9 @@ options! {
     TcpKeepAliveProbes tcp_keep_alive_probes: u8 = 6;
     /// A request fails when this many pipes have ended under it. Default: no limit.
     ReqLossesMax req_losses_max: Option<u32> = None;
-    /// A WebSocket listener admits web pages only of these origins, such as `https://example.com`. A client that names
-    /// no origin is no browser, and is admitted. Per endpoint. Default: all origins.
+    /// A WebSocket listener admits web pages only of these origins, such as `https://example.com`; `*` stands for all.
+    /// A client that names no origin is no browser, and is admitted. Per endpoint. Default: the listener's own origin,
+    /// and at a loopback address all loopback origins.
     WsOrigins ws_origins: Option<Vec<String>> = None;
     /// The mode of the file that binding to `ipc://` creates, such as `0o660`. Per endpoint. Default: by the umask.
     IpcPermissions ipc_permissions: Option<u32> = None;
@@ -158,5 +159,5 @@ impl ConfigOption {
 /// Returns whether a browser could send this text as its `Origin`.
 fn is_origin(text: &str) -> bool {
     let is_host = |host: &str| !host.is_empty() && !host.contains(['/', '*']);
-    text == "null" || text.split_once("://").is_some_and(|(_, host)| is_host(host))
+    matches!(text, "null" | "*") || text.split_once("://").is_some_and(|(_, host)| is_host(host))
 }

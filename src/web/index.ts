@@ -12,6 +12,8 @@ export type { Descriptor, ObjectName, Sink, Sinks, StaleReason, State, States, T
 export interface ConnectOptions {
   /** The token, if the router needs one. It travels in the first message, and in no URL. */
   readonly token?: string;
+  /** Allows `ws://` to send the token to another machine. The network can read it then. */
+  readonly plainToken?: boolean;
   /** What the router calls this client, in up to 255 bytes. By default that is its address. */
   readonly name?: string;
   /** How many milliseconds the first connection may take: 10,000 by default. With `Infinity` there is no limit. */
@@ -39,6 +41,9 @@ let loaded: Promise<unknown> | undefined;
 export async function connect(url: string, options: ConnectOptions = {}): Promise<Exchange> {
   if (!/^wss?:\/\/[^@?#]+$/i.test(url)) {
     throw new TypeError("the URL must have the form ws://host:port or wss://host:port, without a user or a query");
+  }
+  if (options.token && !options.plainToken && !isPrivate(new URL(url))) {
+    throw new TypeError('the network could read the token: use wss://, or "plainToken: true" in a trusted network');
   }
   if (new TextEncoder().encode(options.name).length > 255) throw new RangeError("the name has more than 255 bytes");
   if (typeof WebSocket === "undefined") throw new Error("this package needs a browser");
@@ -175,6 +180,11 @@ class Exchange extends EventTarget {
 }
 
 export type { Exchange };
+
+/** Whether no network can read a connection. A page cannot see the address of a name, so only these names count. */
+function isPrivate({ protocol, hostname }: URL): boolean {
+  return protocol === "wss:" || /^(127(\.\d+){3}|\[::1\]|(.+\.)?localhost\.?)$/.test(hostname);
+}
 
 function texts({ name, tags = [], ...others }: Descriptor): [string, string[]] {
   if (name === undefined || !Array.isArray(tags) || Object.keys(others).length > 0) {

@@ -86,7 +86,12 @@ fn only_allowed_origins_and_clients_without_one_are_admitted() {
         (&allowed, "Origin: https://app.example.other.example\r\n", b"403"),
         (&allowed, "Origin: http://app.example\r\n", b"403"),
         (&allowed, "Origin: null\r\n", b"403"),
-        (&None, "Origin: https://other.example\r\n", b"101"),
+        (&allowed, "Origin: http://localhost\r\n", b"403"),
+        (&Some(vec!["*".to_owned()]), "Origin: https://other.example\r\n", b"101"),
+        (&None, "", b"101"),
+        (&None, "Origin: http://127.0.0.1:8080\r\n", b"101"),
+        (&None, "Origin: https://other.example\r\n", b"403"),
+        (&None, "Origin: null\r\n", b"403"),
     ] {
         let mut net = Net::new();
         let mut rep = net.with::<Rep>([WsOrigins(origins.clone())]);
@@ -99,6 +104,18 @@ fn only_allowed_origins_and_clients_without_one_are_admitted() {
             until_fault(&mut rep, Fault::Origin);
         }
     }
+}
+
+#[test]
+fn a_page_that_points_its_own_name_at_a_socket_is_refused() {
+    let request = |host: &str| {
+        UPGRADE.replace("Host: localhost", &format!("Origin: http://{host}\r\nHost: {host}"))
+    };
+    let rebound = answer(WsOrigins(None), &[request("other.example:5555").as_bytes()]);
+    assert!(rebound.starts_with(b"HTTP/1.1 403"));
+    // Some clients that are no browsers name the address of their server as the origin.
+    let own = answer(MaxPipes(1), &[request("192.0.2.1:5555").as_bytes()]);
+    assert!(own.starts_with(b"HTTP/1.1 101"));
 }
 
 fn client() -> WebSocket {

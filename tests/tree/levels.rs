@@ -172,10 +172,21 @@ fn nodes(builder: impl Fn() -> ExchangeBuilder) -> [(Node, Exchange); 2] {
     })
 }
 
+fn listen_open(exchange: &Exchange) -> WebsocketListener {
+    WebsocketListener::builder().open(Rights::all()).bind(exchange.clone(), FREE_PORT).unwrap()
+}
+
+#[test]
+fn a_listener_of_a_node_does_not_start_without_tokens() {
+    let [(_home, exchange), _member] = nodes(Exchange::builder);
+    let refused = WebsocketListener::builder().bind(exchange, FREE_PORT);
+    assert!(matches!(refused, Err(WebsocketError::ProtectedExchange)));
+}
+
 #[test]
 fn each_node_can_listen_and_its_clients_outlast_a_change_of_the_home() {
     let [(home, at_home), (_member, at_member)] = nodes(Exchange::builder);
-    let listeners = [listen(&at_home), listen(&at_member)];
+    let listeners = [listen_open(&at_home), listen_open(&at_member)];
     let refused = WebsocketConnector::new(at_home.clone(), listeners[1].url());
     assert!(matches!(refused, Err(WebsocketError::NoRoot)));
     let (near, closed) = client(listeners[0].url(), "near");
@@ -198,7 +209,7 @@ fn each_node_can_listen_and_its_clients_outlast_a_change_of_the_home() {
 #[test]
 fn the_clients_of_a_node_leave_it_its_own_contracts() {
     let [_home, (_member, exchange)] = nodes(|| Exchange::builder().contracts_max(4));
-    let listener = listen(&exchange);
+    let listener = listen_open(&exchange);
     let (client, _connector) = client(listener.url(), "greedy");
     let observe = |exchange: &Exchange, name| exchange.object_observe_contract((name,)).build();
 
@@ -213,7 +224,7 @@ fn the_clients_of_a_node_leave_it_its_own_contracts() {
 fn a_cluster_with_a_quorum_takes_observers_but_no_exposers_from_clients() {
     let [(_home, exchange), _member] =
         nodes(|| Exchange::builder().quorum(["home"], Duration::from_secs(1)));
-    let listener = listen(&exchange);
+    let listener = listen_open(&exchange);
     let (client, _connector) = client(listener.url(), "client");
     let mut offer = client.object_expose_contract(OBJECT).build();
     assert!(offer.recv_timeout(LONG).is_err());

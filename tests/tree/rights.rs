@@ -22,6 +22,29 @@ fn a_listener_beyond_loopback_does_not_start_without_tokens() {
 }
 
 #[test]
+fn the_token_of_a_router_serves_no_client_without_one() {
+    let root = Exchange::new();
+    let upstream = guarded(&root, [("admin", Rights::all())]);
+    let (router, _connector) = with_token("admin", &upstream);
+    let refused = WebsocketListener::builder().bind(router, FREE_PORT);
+    assert!(matches!(refused, Err(WebsocketError::ProtectedExchange)));
+
+    // This router gets its token when it has a client.
+    let router = Exchange::new();
+    let listener = WebsocketListener::builder().page().bind(router.clone(), FREE_PORT).unwrap();
+    let (stranger, of_stranger) = client(listener.url(), "stranger");
+    let mut observer = Observer::new(&stranger);
+    settle(&stranger);
+    keep_exposing(&root, 7);
+    let connector = WebsocketConnector::builder().token(token("admin"));
+    let _connector = connector.connect(router, upstream.url()).unwrap();
+
+    wait_for_close(&of_stranger, CloseReason::NoToken);
+    assert!(observer.states.recv_timeout(std::time::Duration::ZERO).is_err());
+    assert_eq!(get(&listener, "/objects", &[]).0, 401);
+}
+
+#[test]
 fn a_listener_with_tokens_refuses_other_clients() {
     let listener = guarded(&Exchange::new(), [("admin", Rights::all())]);
     wait_for_close(&client(listener.url(), "none").1, CloseReason::NoToken);

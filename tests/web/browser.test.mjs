@@ -327,6 +327,30 @@ test("a page of a foreign origin connects only if that is allowed", LIMIT, async
   assert.equal(await attempt(allowing.url, 60_000), "admitted");
 });
 
+test("a token goes to another host in the clear only if the program or the user says so", LIMIT, async (t) => {
+  const router = await startRouter(t, ["--tokens", "tokens.json", "--allow-host", "foreign.test"]);
+  const url = router.url.replace("127.0.0.1", "foreign.test");
+  const program = await open(t);
+  const attempt = (plainToken) => program.evaluate(async ([url, options]) => {
+    const { connect } = await import("mainspring");
+    return connect(url, options).then(() => "admitted", String);
+  }, [url, { token: ADMIN, plainToken }]);
+  assert.match(await attempt(false), /^TypeError: .*plainToken/);
+  assert.equal(await attempt(true), "admitted");
+
+  const page = await open(t, url.replace("ws", "http"));
+  const sent = new Set();
+  page.on("request", (request) => sent.add(request.headers().authorization));
+  await page.getByText("the listener needs a token").waitFor();
+  for (const [token, answer] of [[GUEST, "dismiss"], [ADMIN, "accept"]]) {
+    page.once("dialog", (dialog) => dialog[answer]());
+    await page.fill("#token", token);
+    await page.press("#token", "Enter");
+  }
+  await page.locator("#clients").waitFor();
+  assert.deepEqual([sent.has(`Bearer ${GUEST}`), sent.has(`Bearer ${ADMIN}`)], [false, true]);
+});
+
 test("the router's page obeys the token, filters, and shows names and values as text", LIMIT, async (t) => {
   const router = await startRouter(t, ["--tokens", "tokens.json"]);
   await writeFile("admin.token", ADMIN);

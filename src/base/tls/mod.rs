@@ -53,6 +53,14 @@ pub(crate) fn certificates(
     if found.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(found) }
 }
 
+/// Whether a connection to this address crosses no network, so that a secret needs no TLS.
+#[cfg(any(feature = "jetstream", feature = "websocket"))]
+pub(crate) fn stays_on_machine(address: &std::net::SocketAddr) -> bool {
+    let ip = address.ip().to_canonical();
+    // The system takes the unspecified address for the loopback.
+    ip.is_loopback() || ip.is_unspecified()
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

@@ -65,6 +65,10 @@ pub(crate) struct Args {
     /// Connect to tcp://127.0.0.1:PORT
     #[arg(short = 'l', long, value_name = "PORT", group = "address", value_parser = number(0..=u16::MAX))]
     connect_local: Vec<u16>,
+    /// Admit the web pages of this origin, such as https://example.org, or of all with *; may be repeated [default:
+    /// the listener's own origin, and on the loopback all loopback origins]
+    #[arg(long, value_name = "ORIGIN")]
+    pub(super) allow_origin: Vec<String>,
     /// The socket's name in statistics
     #[arg(long, value_name = "NAME")]
     pub(super) socket_name: Option<String>,

@@ -63,6 +63,10 @@ impl From<Error> for Failure {
 
 /// Names a fault, with the option that mends it.
 pub(super) fn describe(fault: sp::Fault) -> String {
-    let hint = if fault == sp::Fault::TooLarge { " (see --recv-maxsz)" } else { "" };
+    let hint = match fault {
+        sp::Fault::TooLarge => " (see --recv-maxsz)",
+        sp::Fault::Origin => " (see --allow-origin)",
+        _ => "",
+    };
     format!("{fault}{hint}")
 }

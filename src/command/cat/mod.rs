@@ -69,6 +69,9 @@ fn open(session: &mut Session, args: &Args) -> Result<Socket, sp::Error> {
     if let Some(timeout) = args.send_timeout.0 {
         socket.set_option(ConfigOption::Linger(timeout))?;
     }
+    if !args.allow_origin.is_empty() {
+        socket.set_option(ConfigOption::WsOrigins(Some(args.allow_origin.clone())))?;
+    }
     if let Some(name) = &args.socket_name {
         socket.set_option(ConfigOption::Name(name.clone()))?;
     }

@@ -43,6 +43,10 @@ pub(super) struct StreamArgs {
     #[arg(long, value_name = "FILE", requires = "url")]
     token_file: Option<PathBuf>,
 
+    /// Send the password or token also to another machine without TLS; the network can read it then
+    #[arg(long, requires = "url")]
+    plain_login: bool,
+
     /// File with the seed of the NKey to log in with
     // A user may give a key in the place of its file. That begins with hyphens, and the parser would repeat it.
     #[arg(
@@ -105,6 +109,9 @@ impl StreamArgs {
                 Some(file) => stream.token_file(file),
                 None => stream.token(token),
             };
+        }
+        if self.plain_login {
+            stream = stream.plain_login();
         }
         if let Some(file) = &self.nkey_file {
             stream = stream.nkey_file(file);

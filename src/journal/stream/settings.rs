@@ -122,6 +122,15 @@ impl Stream {
         self
     }
 
+    /// Allows a password or a token to reach another machine without TLS. The network can read it then.
+    ///
+    /// Otherwise a login with such a secret requires TLS, unless the server has a loopback address.
+    #[must_use]
+    pub fn plain_login(mut self) -> Self {
+        self.cluster.login.may_be_plain = true;
+        self
+    }
+
     /// Logs in with the NKey of a user. The file has its seed, which begins with `SU`.
     #[must_use]
     pub fn nkey_file(mut self, file: impl AsRef<Path>) -> Self {

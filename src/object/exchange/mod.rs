@@ -373,6 +373,12 @@ impl Exchange {
         self.shared.state_max()
     }
 
+    /// Whether this exchange reaches objects that a secret or a token protects.
+    #[cfg(feature = "websocket")]
+    pub(super) fn is_protected(&self) -> bool {
+        self.is_of_node() || self.shared.has_token.get().is_some()
+    }
+
     pub(super) fn is_of_node(&self) -> bool {
         #[cfg(feature = "net")]
         return self.network.is_some();

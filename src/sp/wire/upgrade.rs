@@ -2,15 +2,19 @@
 //!
 //! `base::http` has the rules for both heads. This file adds the path, the origins and the subprotocol.
 
+use std::net::IpAddr;
+
 use tungstenite::ClientRequestBuilder;
 use tungstenite::client::IntoClientRequest;
 use tungstenite::handshake::machine::TryParse;
 use tungstenite::handshake::{client, derive_accept_key, server};
 use tungstenite::http::header::{ORIGIN, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_PROTOCOL};
-use tungstenite::http::{StatusCode, Uri};
+use tungstenite::http::uri::Authority;
+use tungstenite::http::{HeaderValue, StatusCode, Uri};
 
 use super::buffer::{Input, Output};
 use crate::base::http::{self, tokens};
+use crate::base::origin::{Origin, host_of, is_loopback};
 use crate::sp::error::Fault;
 
 const HTTP_MAX: usize = 16 << 10;
@@ -20,7 +24,7 @@ const HTTP_MAX: usize = 16 << 10;
 pub(super) struct Upgrade {
     uri: Uri,
     subprotocol: String,
-    /// The origins that a server admits, unless it admits all.
+    /// The origins that a server admits. Without a list, it admits its own.
     pub(super) origins: Option<Vec<String>>,
     /// The key that a client expects back, once it has sent its request.
     accept: Option<String>,
@@ -61,7 +65,10 @@ impl Upgrade {
         if !["/", request.uri().path()].contains(&self.uri.path()) {
             return Err(BAD_REQUEST);
         }
-        if !headers.get_all(ORIGIN).iter().all(|origin| self.admits(origin.as_bytes())) {
+        let host = http::host(request)?;
+        let is_admitted =
+            |origin: &HeaderValue| origin.to_str().is_ok_and(|it| self.admits(it, host.as_ref()));
+        if !headers.get_all(ORIGIN).iter().all(is_admitted) {
             return Err(Refusal(StatusCode::FORBIDDEN, Fault::Origin));
         }
         if !tokens(headers, SEC_WEBSOCKET_PROTOCOL).any(|name| name == self.subprotocol) {
@@ -73,9 +80,15 @@ impl Upgrade {
         Ok(response)
     }
 
-    fn admits(&self, origin: &[u8]) -> bool {
-        let is_it = |allowed: &String| allowed.as_bytes().eq_ignore_ascii_case(origin);
-        self.origins.as_ref().is_none_or(|origins| origins.iter().any(is_it))
+    fn admits(&self, origin: &str, host: Option<&Authority>) -> bool {
+        if let Some(listed) = &self.origins {
+            return listed.iter().any(|it| it == "*" || it.eq_ignore_ascii_case(origin));
+        }
+        // A foreign page can point its own name at this machine. So a name counts only if the socket is bound by it.
+        let bound = self.uri.authority().map(host_of).unwrap_or_default();
+        let is_ours = |name: String| name == bound || name.parse::<IpAddr>().is_ok();
+        let host = host.filter(|host| is_ours(host_of(host)));
+        Origin::parse(origin).is_some_and(|origin| origin.is_own(host, is_loopback(&bound)))
     }
 
     /// Goes on as the client. Returns whether the handshake is complete.

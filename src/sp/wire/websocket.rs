@@ -56,7 +56,7 @@ impl WebSocket {
         Self { is_server: false, ..Self::server(kind.peer(), size_limit, uri) }
     }
 
-    /// Makes a server admit web pages only of these origins, or of all.
+    /// Makes a server admit web pages only of these origins, or else of its own.
     #[must_use]
     pub fn admitting(mut self, origins: Option<Vec<String>>) -> Self {
         self.upgrade.origins = origins;

@@ -177,7 +177,7 @@ fn an_open_router_lists_its_clients_only_if_it_is_told_to() {
 #[test]
 fn a_router_in_a_cluster_joins_its_clients_to_the_nodes() {
     let user = User::new();
-    let (_router, url) = router(&user, "--node --name gate");
+    let (_router, url) = router(&user, "--node --open --name gate");
     let _exposer = Process::start(&user, "expose 1", "from a node\n");
     Process::start(&user, &format!("observe 1 -u {url}"), "").says("from a node");
     let _client = Process::start(&user, &format!("expose 2 -u {url}"), "from a client\n");
@@ -229,9 +229,41 @@ fn tokens_decide_and_stand_in_no_log() {
     }
 }
 
+#[test]
+#[cfg(target_os = "linux")]
+fn a_token_reaches_another_address_in_the_clear_only_if_the_user_says_so() {
+    if !crate::namespaces::is_in_own_network(&["ip address add 192.0.2.1/32 dev lo"]) {
+        return;
+    }
+    let (user, token) = (User::new(), "token-0123456789");
+    fs::write(user.path("tokens"), format!(r#"{{"token": "{token}", "observe": true}}"#)).unwrap();
+    fs::write(user.path("own"), token).unwrap();
+    renew_certificate_of(&user, "192.0.2.1");
+    let _plain = router(&user, "--bind ws://0.0.0.0:3001 --tokens tokens");
+    let _secure =
+        router(&user, "--bind wss://0.0.0.0:3002 --tokens tokens --tls-cert cert --tls-key key");
+
+    for command in ["objects", "observe 1"] {
+        let refused = run(&user, &format!("{command} --token-file own -u ws://192.0.2.1:3001"));
+        assert_eq!(refused.status.code(), Some(3), "{refused:?}");
+        assert!(text(&refused.stderr).contains("--plain-token"), "{refused:?}");
+    }
+    for upstream in [
+        "ws://192.0.2.1:3001 --plain-token",
+        "wss://192.0.2.1:3002 --trust cert",
+        "ws://localhost:3001",
+    ] {
+        assert_ended(&run(&user, &format!("objects --token-file own -u {upstream}")), 0, "");
+    }
+}
+
 /// Writes a new self-signed certificate to the files `cert` and `key`.
 fn renew_certificate(user: &User) {
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    renew_certificate_of(user, "127.0.0.1");
+}
+
+fn renew_certificate_of(user: &User, host: &str) {
+    let made = rcgen::generate_simple_self_signed([host.to_owned()]).unwrap();
     fs::write(user.path("cert"), made.cert.pem()).unwrap();
     fs::write(user.path("key"), made.signing_key.serialize_pem()).unwrap();
 }
@@ -248,12 +280,13 @@ fn sighup_reloads_the_token_and_the_trust_of_each_client() {
     renew("old-token-0123456789");
     let (root, url) =
         router(&user, "--bind wss://127.0.0.1:0 --tokens tokens --tls-cert cert --tls-key key");
-    let mut clients = ["router --bind ws://127.0.0.1:0", "observe 1", "expose 1"].map(|command| {
-        let args = format!("{command} -v -u {url} --token-file own --trust cert");
-        let mut client = Process::start(&user, &args, "7\n");
-        client.says("connected");
-        client
-    });
+    let mut clients =
+        ["router --open --bind ws://127.0.0.1:0", "observe 1", "expose 1"].map(|command| {
+            let args = format!("{command} -v -u {url} --token-file own --trust cert");
+            let mut client = Process::start(&user, &args, "7\n");
+            client.says("connected");
+            client
+        });
 
     fs::write(user.path("own"), "short").unwrap();
     send_signal(&clients[0].running.0, "HUP");
@@ -315,7 +348,11 @@ fn wrong_settings_end_a_router_with_their_cause() {
     let user = User::new();
     let (_first, taken) = router(&user, "");
     let own = format!("ws://127.0.0.1:{}", free_port());
+    fs::write(user.path("token"), "token-0123456789").unwrap();
+    let with_token = format!("--bind ws://127.0.0.1:0 --upstream {taken} --token-file token");
     for (args, code, cause) in [
+        ("--bind ws://127.0.0.1:0 --node", 2, "give --tokens FILE, or --open"),
+        (&with_token, 2, "give --tokens FILE, or --open"),
         ("--bind ws://0.0.0.0:0", 2, "give --tokens FILE, or --open"),
         ("--bind 127.0.0.1:3001", 2, "must have the form ws://host:port"),
         ("--bind wss://127.0.0.1:0", 2, "a certificate and its key"),

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::{Site, finish};
 use crate::journal::Running;
-use crate::nats::Cluster;
+use crate::nats::{Cluster, Host};
 use crate::ports::free_port;
 
 /// The files that a test has made. In the words of a command, `KEYS` stands for their folder.
@@ -361,4 +361,32 @@ fn a_root_certificate_works_beside_a_bad_file_in_the_store_of_the_system() {
     let root = keys.folder.path().join("authority.pem");
     let mut command = site.command("create URL a --replicas 1 --root-certificate");
     finish(Running::of(command.arg(root).env("SSL_CERT_FILE", cut)), "", 0);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_secret_reaches_another_address_without_tls_only_if_the_user_says_so() {
+    if !crate::namespaces::is_in_own_network(&["ip address add 192.0.2.1/32 dev lo"]) {
+        return;
+    }
+    let mut keys = Keys::new();
+    keys.write_secret("secret", "open-sesame");
+    let tls =
+        keys.certificate("server", &CertificateParams::new(["192.0.2.1".into()]).unwrap(), None);
+    let at_other_address = |settings: &str| {
+        Site::on(|root| Cluster::start_on(root, &[Host::at("192.0.2.1")], settings))
+    };
+
+    let token = "authorization { token: open-sesame }";
+    let Some(site) = at_other_address(token) else { return };
+    keys.assert_refused(&site, &[("--token-file KEYS/secret", "--plain-login")]);
+    let said = keys.run(&site, "status nats://me@HOST/lines --password-file KEYS/secret", "", 1);
+    assert!(said.contains("--plain-login"), "{said}");
+    keys.assert_work(&site, "--token-file KEYS/secret --plain-login");
+
+    // The server demands TLS, and the URL does not.
+    let Some(site) = at_other_address(&format!("{token}\ntls {{ {tls} }}")) else { return };
+    let mut create = site.command("create URL a --replicas 1");
+    create.env("MAINSPRING_NATS_TOKEN", "open-sesame");
+    finish(Running::of(create.env("SSL_CERT_FILE", keys.folder.path().join("server.pem"))), "", 0);
 }

@@ -4,7 +4,9 @@ mod logins;
 mod truth;
 
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::{self, BufRead, BufReader};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::process::Command;
 
 use mainspring::Engine;
@@ -27,12 +29,16 @@ impl Site {
     }
 
     fn of(servers: usize, settings: &str) -> Option<Self> {
+        Self::on(|root| Cluster::start(root, servers, settings))
+    }
+
+    fn on(start: impl FnOnce(&Path) -> io::Result<Cluster>) -> Option<Self> {
         if nats::program().is_none() {
             skip(&format!("command::{} ({})", std::thread::current().name().unwrap(), nats::LACK));
             return None;
         }
         let root = tempfile::tempdir().unwrap();
-        Some(Self { cluster: Cluster::start(root.path(), servers, settings).unwrap(), root })
+        Some(Self { cluster: start(root.path()).unwrap(), root })
     }
 
     /// In the words, `URL` stands for the stream, and `HOST` for its servers.
@@ -91,6 +97,7 @@ fn lines_go_into_a_stream_from_writer_to_standby_and_out_again() {
 
     site.run("mirror URL c --once", "", 0);
     site.run("check c", "", 0);
+    assert_eq!(site.root.path().join("c").metadata().unwrap().mode() & 0o777, 0o700);
     fs::remove_file(site.root.path().join("c/stream")).unwrap();
     site.run("append c", "5\n", 0);
     assert_eq!(site.run("cat c", "", 0), "1\n2\n3\n4\n5\n");

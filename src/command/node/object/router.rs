@@ -31,6 +31,8 @@ const WARNING_PAUSE: Duration = Duration::from_secs(60);
 /// A router stands alone, below another one (--upstream), or in a cluster (--join, --listen or --node). It serves a
 /// live page at /, metrics at /metrics, and /health, which fails while the root is unreachable. It
 /// runs until Ctrl-C.
+///
+/// A router needs --tokens or --open if it is a node, has a token for its upstream, or listens beyond the loopback.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples, the file of tokens, and exit codes.")]
 pub(crate) struct Args {
@@ -245,6 +247,11 @@ fn explain(error: WebsocketError) -> Error {
         WebsocketError::Unprotected(address) => Error::Usage(format!(
             "other machines can reach {address}: give --tokens FILE, or --open"
         )),
+        WebsocketError::ProtectedExchange => Error::Usage(
+            "each process of this machine would reach the objects that a secret or a token protects: give \
+             --tokens FILE, or --open"
+                .to_owned(),
+        ),
         error => Error::Websocket(error),
     }
 }

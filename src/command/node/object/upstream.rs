@@ -56,6 +56,10 @@ pub(super) struct UpstreamArgs {
     #[arg(long, value_name = "FILE", requires = "upstream")]
     token_file: Option<PathBuf>,
 
+    /// Send the token also over ws:// to another machine; the network can read it then
+    #[arg(long, requires = "upstream")]
+    plain_token: bool,
+
     /// Certificates that wss:// trusts; a command that stays connected reads them again at SIGHUP [default: those of
     /// the system]
     #[arg(long, value_name = "FILE", requires = "upstream")]
@@ -127,6 +131,9 @@ impl UpstreamArgs {
         let mut builder = WebsocketConnector::builder();
         if let Some(token) = self.token()? {
             builder = builder.token(token);
+        }
+        if self.plain_token {
+            builder = builder.plain_token();
         }
         if let Some(path) = &self.trust {
             builder = builder.trust(read_text(path)?.as_bytes());

@@ -93,6 +93,8 @@ impl Cluster {
     }
 
     fn connect_to(&self, peer: Peer, options: ConnectOptions, timeout: Duration) -> Attempt<Calls> {
+        let needs_tls = self.tls.is_required() || self.login.needs_tls(&peer.address);
+        let options = if needs_tls { options.require_tls(true) } else { options.tls_optional() };
         let connected = Session::connect(&url_of(&peer), options, timeout);
         if matches!(connected, Err(Failure::Timeout)) && self.awaits_tls_first(&peer, timeout) {
             return Err(Failure::Refused(tls::awaited_first()));
@@ -130,6 +132,9 @@ impl Cluster {
                 Failure::Refused(self.login.refusal(self.tls.identity.is_some()))
             }
             ConnectErrorKind::TimedOut => Failure::Timeout,
+            _ if tls::is_not_offered(error) && !self.tls.is_required() => {
+                Failure::Refused(login::not_sent_in_plain())
+            }
             _ => (tls::refusal_in(error).map(Failure::Refused))
                 .or_else(|| api::exceeded_limit(&cause))
                 .unwrap_or_else(|| {

@@ -4,10 +4,12 @@
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use async_nats::ConnectOptions;
 
+use crate::base::tls::stays_on_machine;
 use crate::journal::error::StreamRefusal;
 
 /// A bundle of all public authorities is smaller. A device such as `/dev/zero` has no end.
@@ -20,6 +22,8 @@ pub(in crate::journal::stream) struct Login {
     pub(in crate::journal::stream) password: Secret,
     pub(in crate::journal::stream) token: Option<Secret>,
     pub(in crate::journal::stream) key: Option<KeyFile>,
+    /// Whether a password or a token may reach another machine without TLS.
+    pub(in crate::journal::stream) may_be_plain: bool,
 }
 
 /// A password or a token.
@@ -58,6 +62,13 @@ pub(in crate::journal::stream) enum KeyFile {
 }
 
 impl Login {
+    /// Whether a connection to this address needs TLS for the login's sake. A key only signs a challenge.
+    pub(super) fn needs_tls(&self, address: &SocketAddr) -> bool {
+        let is_empty = matches!(&self.password, Secret::Text(text) if text.is_empty());
+        let has_secret = self.token.is_some() || (self.user.is_some() && !is_empty);
+        has_secret && !self.may_be_plain && !stays_on_machine(address)
+    }
+
     pub(super) fn add_to(
         &self,
         mut options: ConnectOptions,
@@ -104,6 +115,14 @@ impl Login {
             _ => StreamRefusal::Login,
         }
     }
+}
+
+pub(super) fn not_sent_in_plain() -> StreamRefusal {
+    StreamRefusal::Tls(
+        "the server does not offer it, so the password or token is not sent; set up its `tls`, or allow that \
+         in a trusted network (`plain_login`, --plain-login)"
+            .into(),
+    )
 }
 
 pub(super) fn damaged_seed() -> StreamRefusal {

@@ -24,12 +24,17 @@ pub(in crate::journal::stream) struct Tls {
 }
 
 impl Tls {
+    /// Whether the program has asked for TLS.
+    pub(super) fn is_required(&self) -> bool {
+        self.is_in_url || self.is_first || self.roots.is_some() || self.identity.is_some()
+    }
+
     pub(super) fn add_to(&self, options: ConnectOptions) -> Result<ConnectOptions, StreamRefusal> {
-        if !(self.is_in_url || self.is_first || self.roots.is_some() || self.identity.is_some()) {
+        if !self.is_required() {
             // A server may still demand TLS. Most do not, so the system's store is read only once.
             static OF_SYSTEM: LazyLock<ClientConfig> =
                 LazyLock::new(|| Tls::default().config().unwrap_or_else(|_| trusting_none()));
-            return Ok(options.tls_optional().tls_client_config(OF_SYSTEM.clone()));
+            return Ok(options.tls_client_config(OF_SYSTEM.clone()));
         }
 
         let config = self.config()?;
@@ -122,6 +127,10 @@ pub(super) fn has_begun(error: &ConnectError) -> bool {
         || error.kind() == ConnectErrorKind::AuthorizationViolation
 }
 
+pub(super) fn is_not_offered(error: &ConnectError) -> bool {
+    error.source().unwrap_or(error).to_string().contains("does not offer it")
+}
+
 /// Returns none if TLS is not the reason why a connect has failed.
 pub(super) fn refusal_in(error: &ConnectError) -> Option<StreamRefusal> {
     let source = error.source().unwrap_or(error);
@@ -136,7 +145,7 @@ pub(super) fn refusal_in(error: &ConnectError) -> Option<StreamRefusal> {
         ))),
         // A server that ends in the middle of a handshake has refused nothing.
         None if error.kind() != ConnectErrorKind::Tls || source.is::<io::Error>() => None,
-        None if source.to_string().contains("does not offer it") => Some(refused(
+        None if is_not_offered(error) => Some(refused(
             "the server does not offer it; set up its `tls`, or write nats:// and give no certificate",
         )),
         None => Some(refused(format!("{source}; check the hosts of the URL"))),

@@ -84,11 +84,13 @@ pub enum UpstreamStatus {
 pub struct ConnectorBuilder {
     hello: Hello,
     trusted: Option<Vec<u8>>,
+    allows_plain_token: bool,
     runtime: Option<Handle>,
 }
 
 struct Upstream {
     url: Uri,
+    exchange: Exchange,
     /// Each attempt takes the newest dialer and hello.
     dialer: Mutex<Arc<Dialer>>,
     hello: Mutex<Hello>,
@@ -104,11 +106,18 @@ impl ConnectorBuilder {
         self
     }
 
-    /// Sets the token. Without TLS, the network can read it.
+    /// Sets the token.
     ///
-    /// The token travels in the first message, and stands in no URL and in no event of this crate's log.
+    /// The token travels in the first message, and stands in no URL and in no event of this crate's log. Without TLS,
+    /// it is sent only to a loopback address; otherwise the status is [`UpstreamError::PlainToken`].
     pub fn token(mut self, token: Token) -> Self {
         self.hello.token = Some(token.0);
+        self
+    }
+
+    /// Allows `ws://` to send the token to another machine. The network can read it then.
+    pub fn plain_token(mut self) -> Self {
+        self.allows_plain_token = true;
         self
     }
 
@@ -136,11 +145,16 @@ impl ConnectorBuilder {
     ) -> Result<WebsocketConnector, WebsocketError> {
         let dialer = self.dialer(url.as_ref())?;
         let [instance, seed] = [0, 1].map(|it| RandomState::new().hash_one(it));
+        let link = ClientLink::new(&exchange, seed).ok_or(WebsocketError::NoRoot)?;
+        if self.hello.token.is_some() {
+            exchange.shared.has_token.get_or_init(|| ());
+        }
         let upstream = Arc::new(Upstream {
             url: dialer.url.uri.clone(),
+            exchange,
             dialer: Mutex::new(Arc::new(dialer)),
             hello: Mutex::new(Hello { instance, ..self.hello }),
-            link: Mutex::new(Some(ClientLink::new(&exchange, seed).ok_or(WebsocketError::NoRoot)?)),
+            link: Mutex::new(Some(link)),
             status: watch::Sender::new(UpstreamStatus::Connecting),
         });
         let worker = Worker::start(self.runtime, |stop| Ok(upstream.clone().keep_connected(stop)));
@@ -177,7 +191,9 @@ impl ConnectorBuilder {
         if self.hello.name.len() > NAME_MAX {
             return Err(WebsocketError::NameTooLong);
         }
-        Dialer::new(url, self.trusted.as_deref())
+        let mut dialer = Dialer::new(url, self.trusted.as_deref())?;
+        dialer.allows_plain_token = self.allows_plain_token;
+        Ok(dialer)
     }
 }
 
@@ -215,6 +231,7 @@ impl WebsocketConnector {
 
     /// Replaces the token for the next connections. The present one lasts while the listener knows its token.
     pub fn set_token(&self, token: Token) {
+        self.upstream.exchange.shared.has_token.get_or_init(|| ());
         self.upstream.hello.lock().token = Some(token.0);
     }
 

@@ -20,7 +20,7 @@ use super::error::{UpstreamError, WebsocketError};
 use super::socket::{self, End, HANDSHAKE_TIMEOUT, Socket, Stream, Tcp};
 use super::url::Url;
 use crate::base::http::opens_websocket;
-use crate::base::tls::{Certificates, explain_failure};
+use crate::base::tls::{Certificates, explain_failure, stays_on_machine};
 use crate::object::table::ExchangeSnapshot;
 use crate::object::tree::handshake::{self, Hello};
 use crate::object::tree::reason::CloseReason;
@@ -35,6 +35,8 @@ const STARTS_WITHIN: Duration = Duration::from_secs(2);
 pub(super) struct Dialer {
     pub(super) url: Url,
     tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
+    /// Whether a token may reach another machine without TLS.
+    pub(super) allows_plain_token: bool,
 }
 
 impl Dialer {
@@ -46,7 +48,8 @@ impl Dialer {
         }
         if !url.has_tls {
             let unused = || WebsocketError::Tls("certificates need a URL with wss://".to_owned());
-            return trusted.is_none().then_some(Self { url, tls: None }).ok_or_else(unused);
+            let dialer = Self { url, tls: None, allows_plain_token: false };
+            return trusted.is_none().then_some(dialer).ok_or_else(unused);
         }
 
         let mut certificates = Certificates::default();
@@ -61,13 +64,20 @@ impl Dialer {
         let name = ServerName::try_from(url.host.clone());
         let name =
             name.map_err(|_| WebsocketError::Url("has no host that a certificate can name"))?;
-        Ok(Self { url, tls: Some((config, name)) })
+        Ok(Self { url, tls: Some((config, name)), allows_plain_token: false })
     }
 
     pub(super) async fn dial(&self, hello: &Hello) -> Result<(Socket, Bytes), UpstreamError> {
         let mut failure = None;
         let dialing = async {
-            let addresses: Vec<_> = lookup_host((&*self.url.host, self.url.port)).await?.collect();
+            let mut addresses: Vec<_> =
+                lookup_host((&*self.url.host, self.url.port)).await?.collect();
+            if hello.token.is_some() && self.tls.is_none() && !self.allows_plain_token {
+                addresses.retain(stays_on_machine);
+                if addresses.is_empty() {
+                    return Err(UpstreamError::PlainToken);
+                }
+            }
             // Only one connection gets the hello, because a second one would replace it at the listener.
             let mut socket = self.open_any(&addresses, &mut failure).await?;
             socket.send(Message::Binary(hello.write().into())).await.map_err(End::from)?;

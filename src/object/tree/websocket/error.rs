@@ -34,6 +34,8 @@ pub enum WebsocketError {
     System(io::Error),
     /// This text is no host, such as `example.org`.
     Host(String),
+    /// The exchange belongs to a node or has a token for its upstream, and the listener neither has tokens nor is open.
+    ProtectedExchange,
 }
 
 impl fmt::Display for WebsocketError {
@@ -54,6 +56,10 @@ impl fmt::Display for WebsocketError {
                     "other machines can reach {address}, so the listener needs tokens or has to be open"
                 )
             }
+            Self::ProtectedExchange => f.write_str(
+                "a secret or a token protects the objects of the exchange, so the listener needs tokens or has to \
+                 be open",
+            ),
             Self::Tls(reason) => write!(f, "TLS: {reason}"),
             Self::NameTooLong => f.write_str("the name has more than 255 bytes"),
             Self::NoRoot => {
@@ -85,6 +91,9 @@ pub enum UpstreamError {
     Http(u16),
     /// One side has closed the connection.
     Closed(CloseReason),
+    /// The token was not sent, because it would reach another machine without TLS.
+    /// [`plain_token`](super::ConnectorBuilder::plain_token) allows that.
+    PlainToken,
 }
 
 impl UpstreamError {
@@ -92,7 +101,7 @@ impl UpstreamError {
     pub fn is_refusal(&self) -> bool {
         match self {
             Self::Io(_) => false,
-            Self::Tls(_) => true,
+            Self::Tls(_) | Self::PlainToken => true,
             // A proxy says so while its server is away or busy.
             Self::Http(status) => !matches!(status, 408 | 429 | 500..),
             Self::Closed(reason) => reason.is_refusal(),
@@ -129,6 +138,10 @@ impl fmt::Display for UpstreamError {
             }
             Self::Http(status) => write!(f, "HTTP status {status}, and no WebSocket"),
             Self::Closed(reason) => reason.fmt(f),
+            Self::PlainToken => f.write_str(
+                "the token is not sent, because the network could read it; use wss://, or allow that in a \
+                 trusted network (`plain_token`, --plain-token)",
+            ),
         }
     }
 }
@@ -138,7 +151,7 @@ impl Error for UpstreamError {
         match self {
             Self::Io(error) => Some(&**error),
             Self::Closed(reason) => Some(reason),
-            Self::Tls(_) | Self::Http(_) => None,
+            Self::Tls(_) | Self::Http(_) | Self::PlainToken => None,
         }
     }
 }

@@ -1,9 +1,9 @@
 //! `Url`: `ws://host:port/path` or `wss://…`, without any part in which a secret could stand.
 
 use tungstenite::http::Uri;
-use tungstenite::http::uri::Authority;
 
 use super::error::WebsocketError;
+use crate::base::origin::host_of;
 
 #[derive(Clone, Debug)]
 pub(super) struct Url {
@@ -36,11 +36,6 @@ impl Url {
         let host = Some(host_of(authority)).filter(|host| !host.is_empty()).ok_or_else(form)?;
         Ok(Self { uri, has_tls, host, port })
     }
-}
-
-/// In lower case, and without the brackets of an IPv6 address.
-pub(super) fn host_of(authority: &Authority) -> String {
-    authority.host().trim_matches(['[', ']']).to_ascii_lowercase()
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ fn two_levels(from: &Build<'_>, to: &Build<'_>) -> Outcome {
 }
 
 fn router_is_node(from: &Build<'_>, to: &Build<'_>) -> Outcome {
-    let (_router, url) = router(to, "--node")?;
+    let (_router, url) = router(to, "--node --open")?;
     pass((from, ""), (from, &format!("-u {url}")))
 }
 

@@ -9,6 +9,7 @@ mod decoding;
 #[path = "../../../../src/base"]
 mod base {
     pub mod http;
+    pub mod origin;
 }
 
 /// The parts without I/O. The feature `net` would add QUIC and TLS to the build of every fuzzer.

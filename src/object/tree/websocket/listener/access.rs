@@ -1,19 +1,13 @@
-//! Which requests and clients a listener admits.
-//!
-//! Any page that a user opens can make the browser connect to the user's machine. The browser names that page in
-//! `Origin`. A page can also point its own host name at a loopback address, which shows in `Host`.
+//! Which requests and clients a listener admits. `base::origin` says why origins and hosts are checked.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv6Addr};
 
-use tungstenite::http::Uri;
 use tungstenite::http::uri::Authority;
 
-use crate::base::http::parse_authority;
+use crate::base::origin::{Origin, host_of, is_loopback};
 use crate::object::tree::reason::CloseReason;
 use crate::object::tree::rights::Rights;
 use crate::object::tree::websocket::token::{Digest, Pass, Tokens};
-use crate::object::tree::websocket::url::host_of;
 
 /// The origins and hosts that are allowed beyond the usual ones.
 #[derive(Debug, Default)]
@@ -22,35 +16,6 @@ pub(super) struct Sites {
     pub(super) origins: BTreeSet<Origin>,
     /// In lower case.
     pub(super) hosts: BTreeSet<String>,
-}
-
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Origin {
-    scheme: String,
-    host: String,
-    /// None for the usual port of the scheme.
-    port: Option<u16>,
-}
-
-impl Origin {
-    pub(super) fn parse(text: &str) -> Option<Self> {
-        let uri: Uri = text.to_ascii_lowercase().parse().ok()?;
-        let (scheme, authority) =
-            (uri.scheme_str()?, parse_authority(uri.authority()?.as_str().as_bytes())?);
-        let is_plain = uri.path() == "/" && !text.contains(['@', '?', '#', '*']);
-        is_plain.then(|| Self::of(scheme, &authority))
-    }
-
-    /// Whether a browser can send this origin. No page has the scheme of a WebSocket, and a file's origin is `null`.
-    pub(super) fn is_of_page(&self) -> bool {
-        !matches!(&*self.scheme, "ws" | "wss" | "file") && parse_host(&self.host).is_some()
-    }
-
-    fn of(scheme: &str, authority: &Authority) -> Self {
-        let usual = if scheme == "https" { 443 } else { 80 };
-        let port = authority.port_u16().filter(|port| *port != usual);
-        Self { scheme: scheme.to_owned(), host: host_of(authority), port }
-    }
 }
 
 impl Sites {
@@ -66,9 +31,7 @@ impl Sites {
         }
 
         let is_allowed = |origin: Origin| {
-            self.origins.contains(&origin)
-                || self.is_loopback && is_loopback(&origin.host)
-                || authority.is_some_and(|own| Origin::of(&origin.scheme, own) == origin)
+            self.origins.contains(&origin) || origin.is_own(authority, self.is_loopback)
         };
         match origins.iter().find(|text| !Origin::parse(text).is_some_and(is_allowed)) {
             None => Ok(()),
@@ -83,23 +46,7 @@ impl Sites {
     }
 }
 
-/// Returns a host in the form in which it is compared. None if no request can have it.
-pub(super) fn parse_host(text: &str) -> Option<String> {
-    let bare = text.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(text);
-    let is_label = |label: &str| {
-        !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
-    };
-    let is_name = text.strip_suffix('.').unwrap_or(text).split('.').all(is_label);
-    (is_name || bare.parse::<Ipv6Addr>().is_ok()).then(|| bare.to_ascii_lowercase())
-}
-
-fn is_loopback(host: &str) -> bool {
-    host == "localhost"
-        || host.ends_with(".localhost")
-        || host.parse().is_ok_and(|address: IpAddr| address.to_canonical().is_loopback())
-}
-
-/// Who gets which rights.
+/// Which clients get which rights.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Access {
     pub(super) tokens: Option<Tokens>,
@@ -110,6 +57,11 @@ pub(super) struct Access {
 }
 
 impl Access {
+    /// Whether the program has said nothing about rights. That suffices only for a lone exchange on the loopback.
+    pub(super) fn is_unset(&self) -> bool {
+        self.tokens.is_none() && self.open.is_none()
+    }
+
     /// A listener without tokens ignores the one that a client shows.
     pub(super) fn admit(&self, token: Option<&Digest>) -> Result<Pass, CloseReason> {
         let hides_clients = self.open.is_some() && !self.shows_clients;
@@ -120,7 +72,6 @@ impl Access {
             }
             (_, _, Some(rights)) => anonymous(rights.clone()),
             (Some(_), None, None) => Err(CloseReason::NoToken),
-            // Only a loopback listener starts so.
             (None, _, None) => anonymous(Rights::all()),
         }
     }
@@ -143,13 +94,6 @@ mod tests {
             ["http://router.example", "http://app.example", "http://localhost", "null", ""]
         {
             assert!(!allows(Some(foreign)), "{foreign}");
-        }
-    }
-
-    #[test]
-    fn an_origin_has_no_path_and_no_pattern() {
-        for text in ["example.org", "https://example.org/page", "https://*.example.org", "*"] {
-            assert_eq!(Origin::parse(text), None, "{text}");
         }
     }
 }

@@ -10,11 +10,12 @@ use socket2::{Domain, Socket, Type};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 
-use super::access::{Access, Origin, Sites, parse_host};
+use super::access::{Access, Sites};
 use super::clients::Clients;
 use super::server::{ListenerLimit, Metrics, OnLimit, Server, acceptor};
 use super::snapshots::Snapshots;
 use super::{WebsocketListener, serve};
+use crate::base::origin::{Origin, parse_host};
 use crate::object::exchange::Exchange;
 use crate::object::table::Budget;
 use crate::object::tree::handshake::Welcome;
@@ -221,14 +222,18 @@ impl ListenerBuilder {
     ///
     /// # Errors
     ///
-    /// If the URL or a setting is wrong, or the address cannot be bound. If other machines can reach the address, the
-    /// listener needs [tokens](Self::tokens) or has to be [open](Self::open).
+    /// If the URL or a setting is wrong, or the address cannot be bound. The listener needs [tokens](Self::tokens) or
+    /// has to be [open](Self::open) if other machines can reach the address, if the exchange belongs to a node, or if
+    /// its connector has a token. If a connector gets a token later, a listener without either refuses all clients.
     pub fn bind(
         self,
         exchange: Exchange,
         url: impl AsRef<str>,
     ) -> Result<WebsocketListener, WebsocketError> {
         let url = Url::parse(url.as_ref())?;
+        if self.access.is_unset() && exchange.is_protected() {
+            return Err(WebsocketError::ProtectedExchange);
+        }
         let tls = acceptor(
             url.has_tls,
             self.identity.as_ref().map(|it| it.each_ref().map(Vec::as_slice)),
@@ -277,7 +282,7 @@ impl ListenerBuilder {
 
     fn sites(&self, url: &Url, address: SocketAddr) -> Result<Sites, WebsocketError> {
         let is_loopback = address.ip().to_canonical().is_loopback();
-        if !is_loopback && self.access.tokens.is_none() && self.access.open.is_none() {
+        if !is_loopback && self.access.is_unset() {
             return Err(WebsocketError::Unprotected(address));
         }
         let origin = |text: &String| {

@@ -84,6 +84,10 @@ impl Clients {
         self.inner.lock().access.admit(token.map(digest_of).as_ref())
     }
 
+    pub(super) fn is_access_unset(&self) -> bool {
+        self.inner.lock().access.is_unset()
+    }
+
     pub(super) fn has_tokens(&self) -> bool {
         self.inner.lock().access.tokens.is_some()
     }

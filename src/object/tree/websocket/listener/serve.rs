@@ -35,6 +35,7 @@ use super::server::{ListenerLimit, Server};
 use super::snapshots::Download;
 use crate::base::http::{accept_websocket, host, wants_websocket};
 use crate::base::log;
+use crate::object::exchange::Exchange;
 use crate::object::tree::handshake::{self, Hello};
 use crate::object::tree::listener_link::{CONNECTION_BYTES, ListenerLink};
 use crate::object::tree::reason::CloseReason;
@@ -211,6 +212,7 @@ impl Connection {
     /// Also returns whether the client wants a snapshot.
     async fn admit(&self, socket: &mut Socket) -> Result<(Admission<'_>, bool), End> {
         let hello = Hello::read(&socket::receive(socket).await?)?;
+        self.server.check_protection()?;
         let Server { clients, on_limit, .. } = &*self.server;
         let admission = clients.admit(&hello, self.address).inspect_err(|reason| {
             if *reason == CloseReason::Busy {
@@ -271,7 +273,8 @@ impl Connection {
             &waker,
         );
         self.send(socket, link.welcome(*idle_timeout)?).await?;
-        Ok(Pump::new(socket, Counted { link, client }, *idle_timeout).run(stop).await)
+        let unguarded = clients.is_access_unset().then_some(exchange);
+        Ok(Pump::new(socket, Counted { link, client, unguarded }, *idle_timeout).run(stop).await)
     }
 
     async fn send_snapshot(
@@ -303,6 +306,15 @@ impl Connection {
 struct Counted<'a> {
     link: ListenerLink,
     client: &'a Client,
+    /// The exchange, if the client has its rights only because that exchange protects nothing so far.
+    unguarded: Option<&'a Exchange>,
+}
+
+impl Counted<'_> {
+    fn check_rights(&self) -> Result<(), CloseReason> {
+        let has_lost_them = self.unguarded.is_some_and(Exchange::is_protected);
+        if has_lost_them { Err(CloseReason::NewRights) } else { Ok(()) }
+    }
 }
 
 impl Link for Counted<'_> {
@@ -315,13 +327,14 @@ impl Link for Counted<'_> {
     }
 
     fn handle(&mut self, bytes: &[u8]) -> Result<(), CloseReason> {
+        self.check_rights()?;
         self.link.handle(bytes)
     }
 
     fn transmit(&mut self) -> Result<Option<Vec<u8>>, CloseReason> {
         let message = self.link.transmit();
         self.client.set_contracts(self.link.contracts());
-        message
+        self.check_rights().and(message)
     }
 
     fn check(&mut self) -> Result<(), CloseReason> {

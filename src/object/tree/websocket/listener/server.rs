@@ -14,6 +14,7 @@ use super::snapshots::Snapshots;
 use crate::base::tls::Certificates;
 use crate::engine::open_metrics::gauge;
 use crate::object::exchange::Exchange;
+use crate::object::tree::reason::CloseReason;
 use crate::object::tree::websocket::error::WebsocketError;
 use crate::object::tree::websocket::token::Tokens;
 
@@ -52,6 +53,12 @@ pub(super) struct Server {
 impl Server {
     pub(super) fn set_tokens(&self, tokens: Tokens) {
         self.clients.change_access(|access| access.tokens = Some(tokens));
+    }
+
+    /// Refuses each client of a listener without rights, once its exchange has got a token for its upstream.
+    pub(super) fn check_protection(&self) -> Result<(), CloseReason> {
+        let would_leak = self.exchange.is_protected() && self.clients.is_access_unset();
+        if would_leak { Err(CloseReason::NoToken) } else { Ok(()) }
     }
 
     pub(super) fn open_metrics(&self) -> String {

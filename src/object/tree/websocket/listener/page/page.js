@@ -162,6 +162,10 @@ function nextToken() {
 
 element("login").addEventListener("submit", (event) => {
   event.preventDefault();
+  // A browser calls a page secure if it has come by TLS, or from the loopback.
+  if (!isSecureContext && !confirm("This page has no TLS, so the network can read the token. Send it anyway?")) {
+    return event.stopImmediatePropagation();
+  }
   // A header cannot have other characters, and no token has them.
   token = element("token").value.trim().replace(/[^!-~]/g, "?");
   element("token").value = "";
