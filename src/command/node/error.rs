@@ -8,7 +8,7 @@ use std::time::Duration;
 use mainspring::node::{Refusal, SecretsError, StartError, TopicError, Unreached};
 use mainspring::object::{Denial, SinkError, UpstreamError, WebsocketError};
 
-use crate::command::route;
+use crate::command::input;
 use crate::command::signal::Signal;
 
 #[derive(Debug)]
@@ -39,12 +39,14 @@ pub(crate) enum Error {
     File { name: String, source: io::Error },
     /// Standard output cannot be written.
     Output(io::Error),
+    /// The process was started without standard output.
+    ClosedStdout,
     /// Some lines may not have been handled.
     Undelivered { lines: u64, reason: String },
     /// An input cannot be read as it is meant.
-    Input(route::Error),
+    Input(input::Error),
     /// An argument of this command names no file. It may be the text that the user wants to send.
-    NoFile { command: &'static str, source: route::Error },
+    NoFile { command: &'static str, source: input::Error },
     /// The command has ended before its input: after this line of this file, or before the first.
     Unread { after: Option<(String, u64)> },
     /// No subscriber has come, or moved, in this time.
@@ -73,10 +75,10 @@ pub(crate) enum Error {
 
 impl Error {
     /// The error for inputs of `command` that cannot be opened.
-    pub(super) fn of_inputs(command: &'static str, error: route::Error) -> Self {
+    pub(super) fn of_inputs(command: &'static str, error: input::Error) -> Self {
         use io::ErrorKind::{InvalidFilename, NotADirectory, NotFound};
         match &error {
-            route::Error::Open { source, .. }
+            input::Error::Open { source, .. }
                 if matches!(source.kind(), NotFound | NotADirectory | InvalidFilename) =>
             {
                 Self::NoFile { command, source: error }
@@ -141,13 +143,14 @@ impl fmt::Display for Error {
             Self::State(error) => error.fmt(f),
             Self::File { name, source } => write!(f, "{name}: {source}"),
             Self::Output(source) => write!(f, "standard output: {source}"),
+            Self::ClosedStdout => f.write_str("standard output is closed"),
             Self::Undelivered { lines: 1, reason } => {
                 write!(f, "1 line may not have been handled: {reason}")
             }
             Self::Undelivered { lines, reason } => {
                 write!(f, "{lines} lines may not have been handled, the last one because: {reason}")
             }
-            Self::Input(route::Error::LineTooLong { name, line, limit, .. }) => {
+            Self::Input(input::Error::LineTooLong { name, line, limit, .. }) => {
                 write!(f, "{name}: line {line} is longer than {limit} bytes")
             }
             Self::Input(error) => error.fmt(f),

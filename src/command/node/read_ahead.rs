@@ -5,7 +5,7 @@ use std::{io, thread};
 use tokio::sync::mpsc;
 
 use super::error::Error;
-use crate::command::route::{Batch, Records};
+use crate::command::input::{Batch, Records};
 
 /// A longer line ends the command. One that is only too long for a message fails alone.
 pub(super) const LINE_MAX: usize = 16 << 20;

@@ -95,7 +95,7 @@ Exit codes:
   141  the reader of standard output has closed it, as `head` does";
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
-    check_stdout().map_err(Error::Input)?;
+    check_stdout().or(Err(Error::ClosedStdout))?;
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::CloseThenExit, Vec::new())?;
     let topic =

@@ -7,11 +7,9 @@ use std::thread;
 
 use clap::{ArgAction, value_parser};
 
-use super::distribute::{By, Rule, Selector};
 use super::error::Error;
 use super::format::Format;
-use super::split::{FieldArgs, Quotes, Splitter};
-use super::warning::Warnings;
+use crate::command::input::{By, FieldArgs, Quotes, Rule, Selector, Splitter, Warnings};
 use crate::command::values::{number, size_within};
 
 const MIB: u64 = 1 << 20;

@@ -12,8 +12,8 @@ use indicatif::{ProgressBar, ProgressStyle};
 use mainspring::Clock;
 
 use super::args::Args;
-use super::warning::Warnings;
 use crate::command::bar::draw_target;
+use crate::command::input::Warnings;
 use crate::command::pipe::is_stdout_a_pipe;
 
 /// The time between two updates.

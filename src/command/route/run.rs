@@ -13,17 +13,16 @@ use std::thread::{self, Scope, ScopedJoinHandle};
 use mainspring::Engine;
 
 use super::args::Args;
-use super::distribute::{Distributor, Feed};
+use super::distributor::{Distributor, Feed};
 use super::error::Error;
 use super::file_limit;
-use super::input::{Inputs, ProtectedFiles, Reader};
-use super::line::Line;
 use super::output::{
     Commands, Directory, Output, OutputReport, OutputWriter, WriterThread, open_stdout,
 };
 use super::progress::ProgressDisplay;
+use super::reader::Reader;
 use super::stop::{StopListener, StopNotifier};
-use super::warning::{Warning, Warnings};
+use crate::command::input::{Inputs, Line, ProtectedFiles, Warning, Warnings};
 
 /// Lines between the reader and the slowest writer thread.
 const LANE: usize = 32 << 10;
@@ -49,7 +48,7 @@ pub(super) fn route(args: &Args) -> Result<Outcome, Error> {
     file_limit::raise(memory.open_inputs, Destination::descriptors(args))?;
     let mut protected = ProtectedFiles::default();
     let destination = Destination::new(args, &mut protected)?;
-    let inputs = Inputs::open(paths, memory.open_inputs, args.format(), &protected)?;
+    let inputs = Inputs::open(paths, memory.open_inputs, &protected)?;
 
     let (stop, notifier) = StopListener::new(args.out.is_none(), args.quiet)
         .map_err(Error::system("catching signals"))?;

@@ -19,8 +19,8 @@ use tokio::sync::{oneshot, watch};
 use super::observe::is_json;
 use super::states::States;
 use super::{ExchangeArgs, Subject, SubjectArgs, watched};
+use crate::command::input::{FieldArgs, ProtectedFiles, RecordOptions, Records, TableArgs};
 use crate::command::node::error::Error;
-use crate::command::route::{FieldArgs, ProtectedFiles, RecordOptions, Records, TableArgs};
 use crate::command::values::{number, time};
 
 /// Offer each line of the input as the state of a shared object.

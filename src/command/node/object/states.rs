@@ -7,8 +7,8 @@ use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
 use super::observe::is_json;
+use crate::command::input::{Batch, Records};
 use crate::command::node::error::Error;
-use crate::command::route::{Batch, Records};
 use crate::command::terminal::say;
 
 pub(super) struct States {

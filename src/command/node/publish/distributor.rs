@@ -4,7 +4,7 @@ use bytes::Bytes;
 use mainspring::node::{Publisher, Topic};
 use mainspring::{Broadcaster, Engine, GroupTarget, Outbox, SendError, TrySendError};
 
-use crate::command::route::Rule;
+use crate::command::input::Rule;
 
 pub(super) enum Distributor {
     ToAll(Publisher<Bytes>),

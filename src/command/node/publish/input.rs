@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use super::undelivered::List;
+use crate::command::input::{Batch, Records};
 use crate::command::node::error::Error;
 use crate::command::node::read_ahead::ReadAhead;
-use crate::command::route::{Batch, Records};
 
 /// How long a pipe is still read after the command has given up.
 const REST_OF_PIPE: Duration = Duration::from_secs(1);

@@ -34,7 +34,7 @@ use super::early_end::{FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use super::read_ahead::LINE_MAX;
 use crate::command::bar::draw_target;
-use crate::command::route::{By, FieldArgs, ProtectedFiles, RecordOptions, Records, Rule};
+use crate::command::input::{By, FieldArgs, ProtectedFiles, RecordOptions, Records, Rule};
 use crate::command::values::{TimeOrNone, number, size_within, time, time_or_none};
 use deadline::Deadline;
 use distributor::Distributor;

@@ -17,9 +17,9 @@ use super::distributor::Distributor;
 use super::input::Input;
 use super::undelivered::List;
 use crate::command::digits::group_digits;
+use crate::command::input::Batch;
 use crate::command::node::connection::{Connection, MEMBERS_TIMEOUT, MESSAGE_MAX, PATIENCE};
 use crate::command::node::error::Error;
-use crate::command::route::Batch;
 use crate::command::terminal::say;
 
 /// How often a wait with a time limit looks whether a subscriber has moved.

@@ -94,7 +94,7 @@ Exit codes:
   141  the reader of standard output has closed it, as `head` does";
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
-    check_stdout().map_err(Error::Input)?;
+    check_stdout().or(Err(Error::ClosedStdout))?;
     let requests = Requests::open(&args.requests)?;
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::CloseThenPrint, Vec::new())?;

@@ -8,9 +8,9 @@ use std::os::unix::ffi::OsStrExt;
 use bytes::Bytes;
 use indicatif::ProgressBar;
 
+use crate::command::input::{FieldArgs, ProtectedFiles, RecordOptions, Records};
 use crate::command::node::error::Error;
 use crate::command::node::read_ahead::{LINE_MAX, ReadAhead};
-use crate::command::route::{FieldArgs, ProtectedFiles, RecordOptions, Records};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct RequestArgs {

@@ -26,9 +26,9 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
 use super::writer::{Output, OutputReport};
+use crate::command::input::Quotes;
 use crate::command::route::args::Args;
 use crate::command::route::error::{CommandFailure, Error};
-use crate::command::route::split::Quotes;
 use crate::command::route::stop::StopNotifier;
 
 /// The first bytes of gzip, zstd, xz and bzip2. Mixing such outputs at their line feeds would destroy them.

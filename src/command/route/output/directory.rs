@@ -12,8 +12,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::writer::Output;
+use crate::command::input::ProtectedFiles;
 use crate::command::route::error::Error;
-use crate::command::route::input::ProtectedFiles;
 use crate::command::terminal::printable;
 
 #[derive(Debug)]

@@ -10,8 +10,8 @@ use std::io;
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::command::input::ProtectedFiles;
 use crate::command::route::error::Error;
-use crate::command::route::input::ProtectedFiles;
 
 /// Relaxed: it is written before the process has a second thread.
 static WAS_CLOSED: AtomicBool = AtomicBool::new(false);

@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 use mainspring::{Receiver, RecvTimeoutError, Seq, TryRecvError};
 
 use super::writer::{OutputReport, OutputWriter};
-use crate::command::route::line::{Chunk, Span};
+use crate::command::input::Span;
+use crate::command::route::chunk::Chunk;
 
 /// Lines that are taken at once.
 const BATCH: usize = 8 << 10;

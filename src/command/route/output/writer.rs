@@ -14,10 +14,10 @@ use std::io::{self, Write};
 
 use mainspring::Seq;
 
+use crate::command::input::Line;
 use crate::command::route::args::Args;
 use crate::command::route::error::Error;
 use crate::command::route::format::Format;
-use crate::command::route::line::Line;
 use crate::command::route::stop::StopNotifier;
 use crate::command::terminal::Escapes;
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use crate::command::route::distribute::Column;
-use crate::command::route::error::Excerpt;
-use crate::command::route::warning::{Warning, Warnings};
+use crate::command::input::error::Excerpt;
+use crate::command::input::select::Column;
+use crate::command::input::warning::{Warning, Warnings};
 
 /// The values stay text, so no number is rounded.
 type Object<'a> = BTreeMap<String, &'a RawValue>;

@@ -7,10 +7,10 @@ use encoding_rs::WINDOWS_1252;
 
 use super::dialect::guess_separator;
 use super::record::Record;
-use crate::command::route::distribute::Column;
-use crate::command::route::error::{Error, Excerpt};
-use crate::command::route::line::{Line, SourceFile};
-use crate::command::route::warning::{Warning, Warnings};
+use crate::command::input::error::{Error, Excerpt};
+use crate::command::input::line::{Line, SourceFile};
+use crate::command::input::select::Column;
+use crate::command::input::warning::{Warning, Warnings};
 
 #[derive(Debug)]
 pub(crate) struct TableOptions {

@@ -37,7 +37,7 @@ const ZEROS_KEPT: usize = 4;
 const DECODERS_MAX: usize = 4;
 
 #[derive(Debug)]
-pub(super) struct TextStream {
+pub(crate) struct TextStream {
     bytes: Bytes,
     /// It is a pipe or a terminal: a read may block forever.
     may_block: bool,
@@ -84,7 +84,7 @@ impl TextStream {
     }
 
     /// Whether the next read has to wait until the descriptor is ready.
-    pub(super) fn may_block(&self) -> bool {
+    pub(crate) fn may_block(&self) -> bool {
         self.may_block && self.replay.is_none()
     }
 

@@ -22,6 +22,6 @@ mod record;
 mod splitter;
 mod table;
 
-pub(super) use dialect::Quotes;
+pub(crate) use dialect::Quotes;
 pub(crate) use fields::{FieldArgs, TableArgs};
-pub(super) use splitter::{Position, Splitter};
+pub(crate) use splitter::{Position, Splitter};

@@ -1,4 +1,4 @@
-//! The lines of inputs, one input after the other, as values that own their bytes: for `publish` and `expose`.
+//! The lines of inputs, one input after the other, as values that own their bytes: for `publish`, `ask` and `expose`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -6,14 +6,13 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use indicatif::ProgressBar;
 
+use super::error::Error;
 use super::files::{Inputs, ProtectedFiles};
-use super::reader::OpenInput;
-use crate::command::route::distribute::{Rule, Selector};
-use crate::command::route::error::Error;
-use crate::command::route::format::Format;
-use crate::command::route::line::{SourceFile, Span};
-use crate::command::route::split::{FieldArgs, Splitter};
-use crate::command::route::warning::{Warning, Warnings};
+use super::line::{SourceFile, Span};
+use super::open::OpenInput;
+use super::select::{Rule, Selector};
+use super::split::{FieldArgs, Splitter};
+use super::warning::{Warning, Warnings};
 
 /// How much is read at once.
 const CHUNK: usize = 64 << 10;
@@ -80,7 +79,7 @@ impl Records {
         // Standard input has ended when its turn comes again.
         let mut has_stdin = false;
         paths.retain(|path| path != "-" || !std::mem::replace(&mut has_stdin, true));
-        let inputs = Inputs::open(paths, 0, Format::Plain, &protected)?;
+        let inputs = Inputs::open(paths, 0, &protected)?;
         Ok(Self {
             inputs,
             open: None,

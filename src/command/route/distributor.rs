@@ -9,13 +9,14 @@ use std::sync::{Arc, mpsc};
 
 use mainspring::{Broadcaster, Engine, Receiver};
 
-use crate::command::route::error::Error;
-use crate::command::route::line::{Chunk, Span};
+use super::chunk::Chunk;
+use super::error::Error;
+use crate::command::input::Span;
 
 /// Chunks that wait for a writer thread. So few are still in the cache when they are written.
 const CHUNKS_AHEAD: usize = 8;
 
-pub(crate) struct Distributor {
+pub(super) struct Distributor {
     lines: Broadcaster<Span>,
     chunks: Vec<mpsc::SyncSender<Arc<Chunk>>>,
     /// Lines that were sent.
@@ -23,14 +24,14 @@ pub(crate) struct Distributor {
 }
 
 /// What a writer thread receives from. It closes when the distributor is dropped.
-pub(crate) struct Feed {
-    pub(crate) lines: Receiver<Span>,
-    pub(crate) chunks: mpsc::Receiver<Arc<Chunk>>,
+pub(super) struct Feed {
+    pub(super) lines: Receiver<Span>,
+    pub(super) chunks: mpsc::Receiver<Arc<Chunk>>,
 }
 
 impl Distributor {
     /// Returns the distributor, and a feed for each writer thread.
-    pub(crate) fn new(engine: &Engine, threads: usize) -> (Self, Vec<Feed>) {
+    pub(super) fn new(engine: &Engine, threads: usize) -> (Self, Vec<Feed>) {
         let group = engine.group();
         let connect = |_| {
             let (sender, chunks) = mpsc::sync_channel(CHUNKS_AHEAD);
@@ -40,7 +41,7 @@ impl Distributor {
         (Self { lines: group.broadcaster(), chunks, sent: 0 }, feeds)
     }
 
-    pub(crate) fn send(&mut self, chunk: Chunk, spans: &[Span]) -> Result<(), Error> {
+    pub(super) fn send(&mut self, chunk: Chunk, spans: &[Span]) -> Result<(), Error> {
         // A writer thread reads to the end, also after its outputs have failed. So this error follows a panic.
         let closed = || Error::Engine("it ended before the run did".to_owned());
         let chunk = Arc::new(chunk);
@@ -52,7 +53,7 @@ impl Distributor {
     }
 
     /// Ends the writer threads after their last line. Returns the number of lines that were sent.
-    pub(crate) fn finish(self) -> u64 {
+    pub(super) fn finish(self) -> u64 {
         self.sent
     }
 }

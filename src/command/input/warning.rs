@@ -8,7 +8,7 @@ use super::error::{Error, Excerpt};
 use crate::command::terminal::say;
 
 #[derive(Debug)]
-pub(super) enum Warning {
+pub(crate) enum Warning {
     /// An input that is no lines of text, in a format that takes any bytes.
     NotText(Error),
     /// A field of the key that is missing or empty in every line.
@@ -43,10 +43,10 @@ pub(super) enum Warning {
 
 /// Prints warnings above the progress bar. The default prints nothing.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Warnings(pub(super) Option<ProgressBar>);
+pub(crate) struct Warnings(pub(crate) Option<ProgressBar>);
 
 impl Warnings {
-    pub(super) fn print(&self, warning: &Warning) {
+    pub(crate) fn print(&self, warning: &Warning) {
         if let Some(bar) = &self.0 {
             bar.suspend(|| say(format_args!("warning: {warning}")));
         }

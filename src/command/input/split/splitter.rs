@@ -8,10 +8,10 @@ use super::dialect::{Quotes, declared_separator, line_end, record_end};
 use super::json_key::JsonKey;
 use super::record::{Record, RecordParser, UnclosedQuote};
 use super::table::Table;
-use crate::command::route::distribute::{KeyField, Selector};
-use crate::command::route::error::Error;
-use crate::command::route::line::{Line, SourceFile, Span};
-use crate::command::route::warning::{Warning, Warnings};
+use crate::command::input::error::Error;
+use crate::command::input::line::{Line, SourceFile, Span};
+use crate::command::input::select::{KeyField, Selector};
+use crate::command::input::warning::{Warning, Warnings};
 
 #[derive(Debug)]
 pub(crate) enum Syntax {

@@ -6,8 +6,8 @@
 
 use super::key::{KeyHash, UNIT_SEPARATOR};
 use super::rule::Rule;
-use crate::command::route::error::Excerpt;
-use crate::command::route::warning::{Warning, Warnings};
+use crate::command::input::error::Excerpt;
+use crate::command::input::warning::{Warning, Warnings};
 
 #[derive(Debug)]
 pub(crate) struct Selector {

@@ -18,9 +18,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::vec;
 
-use crate::command::route::error::Error;
-use crate::command::route::format::Format;
-use crate::command::route::line::SourceFile;
+use super::error::Error;
+use super::line::SourceFile;
 use crate::command::terminal::printable;
 
 /// An open input.
@@ -39,7 +38,6 @@ pub(crate) struct Inputs {
     unopened: vec::IntoIter<PathBuf>,
     /// The inputs that can be read twice.
     regular_files: Vec<PathBuf>,
-    format: Format,
     /// The size of all inputs, if all of them are regular files.
     bytes: Option<u64>,
 }
@@ -53,7 +51,6 @@ impl Inputs {
     pub(crate) fn open(
         paths: Vec<PathBuf>,
         max_open: usize,
-        format: Format,
         protected: &ProtectedFiles,
     ) -> Result<Self, Error> {
         if paths.iter().filter(|path| is_stdin(path)).count() > 1 {
@@ -64,7 +61,7 @@ impl Inputs {
         let mut bytes = Some(0);
         for (nth, path) in paths.iter().enumerate() {
             let metadata = if nth < max_open {
-                let (input, metadata) = open(path, format)?;
+                let (input, metadata) = open(path)?;
                 opened.push_back(input);
                 metadata
             } else {
@@ -84,13 +81,12 @@ impl Inputs {
         if !opened.is_empty() {
             unopened.nth(opened.len() - 1);
         }
-        Ok(Self { opened, unopened, regular_files, format, bytes })
+        Ok(Self { opened, unopened, regular_files, bytes })
     }
 
     /// Opens each regular file a second time, one after the other.
     pub(crate) fn reopen_files(&self) -> impl Iterator<Item = Result<Input, Error>> + use<> {
-        let format = self.format;
-        self.regular_files.clone().into_iter().map(move |path| Ok(open(&path, format)?.0))
+        self.regular_files.clone().into_iter().map(|path| Ok(open(&path)?.0))
     }
 
     /// Returns the next input, open. This fails if the file has disappeared since it was tried.
@@ -98,7 +94,7 @@ impl Inputs {
         if let Some(input) = self.opened.pop_front() {
             return Ok(Some(input));
         }
-        self.unopened.next().map(|path| Ok(open(&path, self.format)?.0)).transpose()
+        self.unopened.next().map(|path| Ok(open(&path)?.0)).transpose()
     }
 
     /// The size of all inputs, if all of them are regular files.
@@ -140,7 +136,7 @@ impl ProtectedFiles {
     }
 }
 
-fn open(path: &Path, format: Format) -> Result<(Input, Metadata), Error> {
+fn open(path: &Path) -> Result<(Input, Metadata), Error> {
     let failed = |source| Error::Open { name: name(path), source };
     let file = if is_stdin(path) {
         io::stdin().as_fd().try_clone_to_owned().map(File::from)
@@ -153,8 +149,7 @@ fn open(path: &Path, format: Format) -> Result<(Input, Metadata), Error> {
         return Err(Error::Directory { name: name(path) });
     }
     let may_block = !metadata.is_file() && !metadata.file_type().is_block_device();
-    let column = format.file_column(path.as_os_str());
-    let source = Arc::new(SourceFile { name: name(path), column });
+    let source = Arc::new(SourceFile::new(name(path), path.to_owned()));
     Ok((Input { source, file, may_block }, metadata))
 }
 
@@ -169,8 +164,7 @@ fn try_to_open(path: &Path) -> Result<Metadata, Error> {
             };
         }
     }
-    // The input is closed at once: its format does not matter.
-    open(path, Format::Tsv).map(|(_, metadata)| metadata)
+    open(path).map(|(_, metadata)| metadata)
 }
 
 fn is_stdin(path: &Path) -> bool {

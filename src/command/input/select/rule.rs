@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 
 use super::key::Column;
-use crate::command::route::error::Error;
+use crate::command::input::error::Error;
 
 /// The argument of `--by`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

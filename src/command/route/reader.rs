@@ -20,23 +20,19 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
-use memchr::memchr;
 
-use super::files::{Input, Inputs};
-use super::stream::{Piece, TextStream};
-use crate::command::route::args::MemoryPlan;
-use crate::command::route::buffers::{Buffer, BufferPool};
-use crate::command::route::distribute::Distributor;
-use crate::command::route::error::Error;
-use crate::command::route::line::{Chunk, Line, Span};
-use crate::command::route::split::{Position, Splitter};
-use crate::command::route::stop::{Blocking, StopListener};
-use crate::command::route::warning::Warning;
+use super::args::MemoryPlan;
+use super::buffers::{Buffer, BufferPool};
+use super::chunk::Chunk;
+use super::distributor::Distributor;
+use super::error::Error;
+use super::stop::{Blocking, StopListener};
+use crate::command::input::{Inputs, Line, OpenInput, Span, Splitter};
 
-pub(crate) struct Reader<'a> {
+pub(super) struct Reader<'a> {
     inputs: Inputs,
     /// In the order of their next turns.
-    open: VecDeque<OpenInput>,
+    open: VecDeque<Reading>,
     open_max: usize,
     pool: Arc<BufferPool>,
     splitter: Splitter,
@@ -50,16 +46,14 @@ pub(crate) struct Reader<'a> {
     deferred: Option<Error>,
 }
 
-pub(super) struct OpenInput {
-    stream: TextStream,
-    pub(super) position: Position,
+/// An open input, between two turns.
+struct Reading {
+    input: OpenInput,
     partial_line: Vec<u8>,
-    /// No sign of binary data was reported so far.
-    is_text: bool,
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) fn new(
+    pub(super) fn new(
         inputs: Inputs,
         memory: MemoryPlan,
         splitter: Splitter,
@@ -83,13 +77,14 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the start of each regular file with `trial`, and sends nothing. That finds a wrong file or header.
-    pub(crate) fn try_files(&mut self, trial: Splitter) -> Result<(), Error> {
+    pub(super) fn try_files(&mut self, trial: Splitter) -> Result<(), Error> {
         let splitter = std::mem::replace(&mut self.splitter, trial);
         for input in self.inputs.reopen_files() {
-            let mut input = OpenInput::new(input?, None);
-            while self.chunk.take().is_none() && !input.position.is_at_end {
-                first_ready([&input].into_iter(), self.stop)?;
-                self.read_chunk(&mut input)?;
+            let mut file =
+                Reading { input: OpenInput::new(input?, None), partial_line: Vec::new() };
+            while self.chunk.take().is_none() && !file.input.position.is_at_end {
+                first_ready([&file.input].into_iter(), self.stop)?;
+                self.read_chunk(&mut file)?;
             }
         }
         self.splitter = splitter;
@@ -97,7 +92,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads up to the header or the first line of the run, and sends nothing.
-    pub(crate) fn read_ahead(&mut self) -> Result<(), Error> {
+    pub(super) fn read_ahead(&mut self) -> Result<(), Error> {
         while self.chunk.is_none() && self.header().is_none() {
             match self.take_turn() {
                 Ok(true) => {}
@@ -109,12 +104,12 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    pub(crate) fn header(&self) -> Option<Line<'_>> {
+    pub(super) fn header(&self) -> Option<Line<'_>> {
         self.splitter.header()
     }
 
     /// Sends the lines of all inputs. Returns how many were sent, and the reason if these are not all.
-    pub(crate) fn run(mut self) -> (u64, Option<Error>) {
+    pub(super) fn run(mut self) -> (u64, Option<Error>) {
         let error = self.send_all().err();
         self.splitter.finish();
         (self.distributor.finish(), error)
@@ -138,27 +133,28 @@ impl<'a> Reader<'a> {
     fn take_turn(&mut self) -> Result<bool, Error> {
         while self.open.len() < self.open_max {
             let Some(input) = self.inputs.next()? else { break };
-            self.open.push_back(OpenInput::new(input, Some(self.bytes_read.clone())));
+            let input = OpenInput::new(input, Some(self.bytes_read.clone()));
+            self.open.push_back(Reading { input, partial_line: Vec::new() });
         }
         if self.open.is_empty() {
             return Ok(false);
         }
-        let ready = first_ready(self.open.iter(), self.stop)?;
-        if let Some(mut input) = ready.and_then(|index| self.open.remove(index)) {
-            self.read_chunk(&mut input)?;
-            if !input.position.is_at_end {
-                self.open.push_back(input);
+        let ready = first_ready(self.open.iter().map(|it| &it.input), self.stop)?;
+        if let Some(mut reading) = ready.and_then(|index| self.open.remove(index)) {
+            self.read_chunk(&mut reading)?;
+            if !reading.input.position.is_at_end {
+                self.open.push_back(reading);
             }
         }
         Ok(true)
     }
 
-    /// Sets `chunk` if `input` has complete lines, also if an error follows them.
-    fn read_chunk(&mut self, input: &mut OpenInput) -> Result<(), Error> {
+    /// Sets `chunk` if the input has complete lines, also if an error follows them.
+    fn read_chunk(&mut self, reading: &mut Reading) -> Result<(), Error> {
         let mut buffer = self.pool.take();
         self.spans.clear();
-        let filled = self.fill(&mut buffer, input);
-        let (source, lines) = (Arc::clone(&input.position.source), self.spans.len());
+        let filled = self.fill(&mut buffer, reading);
+        let (source, lines) = (Arc::clone(&reading.input.position.source), self.spans.len());
         self.chunk = (lines > 0).then_some(Chunk { buffer, source, lines });
         filled
     }
@@ -166,8 +162,9 @@ impl<'a> Reader<'a> {
     /// Reads once, or to the end of a line that fills the buffer.
     ///
     /// The buffer then grows, but each read stays small. So the bytes after that line fit into the next buffer.
-    fn fill(&mut self, buffer: &mut Buffer, input: &mut OpenInput) -> Result<(), Error> {
-        buffer.put(&input.partial_line);
+    fn fill(&mut self, buffer: &mut Buffer, reading: &mut Reading) -> Result<(), Error> {
+        let Reading { input, partial_line } = reading;
+        buffer.put(partial_line);
         loop {
             if buffer.is_full() {
                 buffer.grow(self.splitter.max_line + Splitter::LINE_END_MAX);
@@ -177,55 +174,10 @@ impl<'a> Reader<'a> {
             let text = buffer.filled();
             let used = self.splitter.split(text, &mut input.position, &mut self.spans)?;
             if used > 0 || text.len() < self.pool.buffer_size() {
-                text[used..].clone_into(&mut input.partial_line);
+                text[used..].clone_into(partial_line);
                 return Ok(());
             }
             first_ready([&*input].into_iter(), self.stop)?;
-        }
-    }
-}
-
-impl OpenInput {
-    pub(super) fn new(
-        Input { source, file, may_block }: Input,
-        counter: Option<ProgressBar>,
-    ) -> Self {
-        let stream = TextStream::new(file, may_block, counter);
-        Self { stream, position: Position::new(source), partial_line: Vec::new(), is_text: true }
-    }
-
-    pub(super) fn raw_if(mut self, is_raw: bool) -> Self {
-        if is_raw {
-            self.stream.decode_nothing();
-            self.is_text = false;
-        }
-        self
-    }
-
-    /// Reads once. Returns how many bytes have come, perhaps none.
-    pub(super) fn read(&mut self, buffer: &mut [u8], splitter: &Splitter) -> Result<usize, Error> {
-        let at = &mut self.position;
-        let failed = |source| Error::Read { name: at.source.name.clone(), source };
-        match self.stream.read(buffer).map_err(failed)? {
-            Piece::Text(read) => {
-                if self.is_text && memchr(0, &buffer[..read]).is_some() {
-                    self.is_text = false;
-                    splitter.warnings.print(&Warning::LateNul { name: at.source.name.clone() });
-                }
-                Ok(read)
-            }
-            Piece::Hole(bytes) => {
-                splitter.warnings.print(&Warning::Hole { name: at.source.name.clone(), bytes });
-                Ok(0)
-            }
-            Piece::NotText(why) => {
-                self.is_text = false;
-                splitter.not_text(&at.source, why).map(|()| 0)
-            }
-            Piece::End => {
-                at.is_at_end = true;
-                Ok(0)
-            }
         }
     }
 }

@@ -7,9 +7,9 @@ use clap::{ArgAction, ArgGroup};
 use super::json_key::JsonKey;
 use super::splitter::Syntax;
 use super::table::{Table, TableOptions};
-use crate::command::route::distribute::{Column, KeyField};
-use crate::command::route::error::Error;
-use crate::command::route::warning::Warnings;
+use crate::command::input::error::Error;
+use crate::command::input::select::{Column, KeyField};
+use crate::command::input::warning::Warnings;
 use crate::command::values::number;
 
 #[derive(Debug, clap::Args)]
@@ -105,7 +105,7 @@ impl FieldArgs {
         !has_fields && !self.key.is_empty() && extensions.any(|it| it.eq_ignore_ascii_case("csv"))
     }
 
-    pub(in crate::command::route) fn syntax(&self, warnings: &Warnings) -> Result<Syntax, Error> {
+    pub(crate) fn syntax(&self, warnings: &Warnings) -> Result<Syntax, Error> {
         if self.is_table() {
             return Ok(Syntax::Table(Table::new(self.table_options()?, warnings.clone())));
         }
