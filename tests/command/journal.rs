@@ -466,3 +466,16 @@ fn the_snapshot_of_a_bare_journal_is_printed_as_it_is() {
     Journal::open(&folder, "lines/1", Raw).unwrap().save(0.into(), b"\xff state").unwrap();
     assert_eq!(run(folder.path(), "snapshot", b"", 0).0, b"\xff state");
 }
+
+#[test]
+fn append_refuses_a_packed_or_wide_file_unless_it_is_raw() {
+    let folder = tempfile::tempdir().unwrap();
+    let inputs: [(&[u8], _); 3] =
+        [(b"\x1f\x8b\x08\0\n", "zcat"), (b"\xff\xfea\0\n", "UTF-16"), (b"PK\x03\x04\n", "zip")];
+    for (input, cause) in inputs {
+        assert!(run(folder.path(), "append", input, 1).1.contains(cause));
+        run(folder.path(), "append --raw", input, 0);
+    }
+    assert_eq!(run(folder.path(), "cat", b"", 0).0, inputs.map(|it| it.0).concat());
+    assert!(run(folder.path(), "append", b"a\0\n\0", 0).1.contains("line 1 has NUL bytes"));
+}

@@ -70,6 +70,17 @@ fn json_has_the_text_or_the_base64_of_each_message() {
 }
 
 #[test]
+fn without_a_format_each_message_is_a_line() {
+    let mut net = Net::new();
+    let (mut push, url) = (net.socket::<Push>(), net.url("ipc"));
+    push.bind(&url).unwrap();
+    let cat = Process::start("cat", &format!("--pull -C 2 --connect {url}"));
+    push.send("Köln").unwrap();
+    push.send(vec![0xff_u8]).unwrap();
+    assert_eq!(cat.finish(), (0, b"K\xc3\xb6ln\n\xff\n".into()));
+}
+
+#[test]
 fn sizes_and_times_take_units() {
     let mut net = Net::new();
     let (mut push, url) = (net.socket::<Push>(), net.url("ipc"));

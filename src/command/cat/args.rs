@@ -72,7 +72,7 @@ pub(crate) struct Args {
     /// The socket's name in statistics
     #[arg(long, value_name = "NAME")]
     pub(super) socket_name: Option<String>,
-    /// Send the data N times and end. Without data, and for a --pair or --bus that prints, also
+    /// Send the data N times and end. Without data, and for a --pair or --bus with a format, also
     /// receive N messages. A --req waits for each reply
     #[arg(short = 'C', long, value_name = "N", value_parser = number(1_u64..))]
     pub(super) count: Option<u64>,
@@ -120,7 +120,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "PREFIX", allow_hyphen_values = true, help_heading = "Receiving")]
     #[arg(conflicts_with_all = TYPE_NAMES.iter().filter(|name| **name != "sub"))]
     pub(super) subscribe: Vec<OsString>,
-    /// How messages are printed; without a format, they are not
+    /// How messages are printed [default: line; through a link: no]
     #[arg(long, group = "print", help_heading = "Receiving")]
     format: Option<Format>,
     /// Print the bytes, with nothing between messages
@@ -227,6 +227,13 @@ impl Args {
     }
 
     pub(super) fn format(&self) -> Format {
+        // nanocat prints nothing without a format.
+        let prints =
+            !self.is_link && !matches!(self.socket_type(), SocketType::Push | SocketType::Pub);
+        self.given_format().unwrap_or(if prints { Format::Line } else { Format::No })
+    }
+
+    pub(super) fn given_format(&self) -> Option<Format> {
         let flags = [
             (self.raw, Format::Raw),
             (self.ascii, Format::Ascii),
@@ -235,7 +242,7 @@ impl Args {
             (self.hex, Format::Hex),
             (self.json, Format::Json),
         ];
-        chosen(flags).or(self.format).unwrap_or(Format::No)
+        chosen(flags).or(self.format)
     }
 }
 

@@ -125,7 +125,8 @@ impl<'a> Exchange<'a> {
         // With a count and without a format, the user has asked only for the sending.
         let is_two_way =
             matches!(socket_type, SocketType::Pair | SocketType::Pair1 | SocketType::Bus);
-        let listens = self.args.count.is_none() || self.args.format() != Format::No;
+        let listens = self.args.count.is_none()
+            || self.args.given_format().is_some_and(|it| it != Format::No);
         if is_two_way && listens { self.listen() } else { Ok(()) }
     }
 

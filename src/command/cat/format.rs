@@ -1,4 +1,4 @@
-//! How a message is printed: the same bytes as nanocat prints, or JSON.
+//! How a message is printed: as a line, as JSON, or in the same bytes as nanocat prints.
 
 use std::io::{self, Write};
 
@@ -8,6 +8,7 @@ use crate::command::terminal::Escapes;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Format {
     No,
+    Line,
     Raw,
     Ascii,
     Quoted,
@@ -20,6 +21,7 @@ impl Format {
     pub(super) fn print(self, body: &[u8], out: &mut impl Write) -> io::Result<()> {
         match self {
             Self::No => Ok(()),
+            Self::Line => out.write_all(&Escapes::of_stdout(false).apply(&[body, b"\n"].concat())),
             Self::Raw => out.write_all(body),
             Self::Ascii => {
                 let shown =

@@ -1,4 +1,4 @@
-//! Unpacks gzip and zstd, and converts UTF-16 to UTF-8. Data that is damaged or cut off is an error.
+//! Unpacks gzip and zstd, and converts text to UTF-8. Data that is damaged or cut off is an error.
 //!
 //! Tapes and `dd conv=sync` fill the last block of a file with zeros. That padding is skipped behind a checksum, which
 //! proves that the zeros replace no data.
@@ -18,7 +18,7 @@ const PIECE: usize = 64 << 10;
 pub(super) enum Codec {
     Gzip,
     Zstd,
-    Utf16(&'static Encoding),
+    Text(&'static Encoding),
 }
 
 impl Codec {
@@ -28,7 +28,7 @@ impl Codec {
         let decoded = match self {
             Self::Gzip => gzip(from, &mut to),
             Self::Zstd => zstd(from, &mut to),
-            Self::Utf16(encoding) => utf16(encoding, from, &mut to),
+            Self::Text(encoding) => convert(encoding, from, &mut to),
         };
         decoded.map_err(|error| io::Error::other(format!("cannot be read as {self}: {error}")))
     }
@@ -39,7 +39,7 @@ impl fmt::Display for Codec {
         f.write_str(match self {
             Self::Gzip => "gzip",
             Self::Zstd => "zstd",
-            Self::Utf16(encoding) => encoding.name(),
+            Self::Text(encoding) => encoding.name(),
         })
     }
 }
@@ -99,7 +99,8 @@ fn zstd(mut from: impl BufRead, to: &mut impl Write) -> io::Result<()> {
     Ok(())
 }
 
-fn utf16(
+/// The library's readers would replace what is no character, so this calls its decoder.
+fn convert(
     encoding: &'static Encoding,
     mut from: impl BufRead,
     to: &mut impl Write,
@@ -115,7 +116,9 @@ fn utf16(
         position += read as u64;
         to.write_all(&text[..written])?;
         if let DecoderResult::Malformed(..) = result {
-            return Err(io::Error::other(format!("half a character before byte {position}")));
+            return Err(io::Error::other(format!(
+                "the bytes before offset {position} are no character"
+            )));
         }
         if is_last {
             return Ok(());

@@ -32,11 +32,13 @@ mod split;
 mod stream;
 mod warning;
 
+pub(crate) use content::why_not_plain;
 pub(crate) use error::Error;
-pub(crate) use files::{Inputs, ProtectedFiles};
+pub(crate) use files::{Input, Inputs, ProtectedFiles};
 pub(crate) use line::{Line, SourceFile, Span};
 pub(crate) use open::OpenInput;
 pub(crate) use records::{Batch, RecordOptions, Records};
 pub(crate) use select::{By, Rule, Selector};
-pub(crate) use split::{FieldArgs, Quotes, Splitter, TableArgs};
+pub(crate) use split::{EncodingArgs, FieldArgs, Quotes, Splitter, TableArgs};
+pub(crate) use stream::Decoding;
 pub(crate) use warning::{Warning, Warnings};

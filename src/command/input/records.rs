@@ -12,6 +12,7 @@ use super::line::{SourceFile, Span};
 use super::open::OpenInput;
 use super::select::{Rule, Selector};
 use super::split::{FieldArgs, Splitter};
+use super::stream::Decoding;
 use super::warning::{Warning, Warnings};
 
 /// How much is read at once.
@@ -35,7 +36,7 @@ pub(crate) struct RecordOptions<'a> {
 pub(crate) struct Records {
     inputs: Inputs,
     open: Option<OpenInput>,
-    is_raw: bool,
+    decoding: Decoding,
     is_table: bool,
     skipped: u64,
     splitter: Splitter,
@@ -83,7 +84,7 @@ impl Records {
         Ok(Self {
             inputs,
             open: None,
-            is_raw,
+            decoding: if is_raw { Decoding::Raw } else { fields.decoding() },
             is_table: fields.is_table(),
             skipped: fields.skipped(),
             splitter,
@@ -110,7 +111,7 @@ impl Records {
         loop {
             self.deferred.take().map_or(Ok(()), Err)?;
             if self.open.as_ref().is_none_or(|input| input.position.is_at_end) {
-                let open = |input| OpenInput::new(input, None).raw_if(self.is_raw);
+                let open = |input| OpenInput::new(input, self.decoding, None);
                 self.open = self.inputs.next()?.map(open);
             }
             let Self { open: Some(input), splitter, buffer, .. } = self else {
@@ -120,7 +121,7 @@ impl Records {
 
             let start = buffer.len();
             buffer.resize(start + CHUNK, 0);
-            let read = input.read(&mut buffer[start..], splitter)?;
+            let read = input.read(&mut buffer[start..], &splitter.warnings)?;
             buffer.truncate(start + read);
             let mut spans = Vec::new();
             let used = splitter.split(buffer, &mut input.position, &mut spans);

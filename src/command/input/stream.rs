@@ -6,21 +6,21 @@
 //! ```
 //!
 //! A decoder blocks until it has enough bytes, and the reader must not block. So the decoder has a thread, and its pipe
-//! takes the place of the file. The bytes of the pipe are recognized anew: a gzip file may hold UTF-16.
+//! takes the place of the file. Unpacked bytes are recognized anew: a gzip file may hold UTF-16.
 //!
 //! A log begins with a *hole* of NUL bytes if it was truncated while its writer kept its offset, as by logrotate's
-//! `copytruncate`. A hole can have gigabytes, so its bytes are only counted. If no text follows them, the input is
-//! binary, and the stream yields them after all.
+//! `copytruncate`. A hole can have gigabytes, so its bytes are only counted.
 //!
 //! Dropping a stream closes the pipe, which ends the decoder at its next write.
 
 use std::fs::File;
-use std::io::{self, Chain, Cursor, Read, Repeat, Take};
+use std::io::{self, Cursor, Read};
 use std::mem;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::FileTypeExt;
 use std::thread::{self, JoinHandle};
 
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use indicatif::ProgressBar;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
@@ -28,39 +28,41 @@ use super::content::Content;
 use super::decode::{Codec, leading_zeros};
 
 /// So many bytes at most decide what an input is. No buffer of the pool is smaller.
-const HEAD: usize = 4 << 10;
-
-/// So many NUL bytes of a hole stay in the head, or one more. Fewer could begin UTF-16 or UTF-32.
-const ZEROS_KEPT: usize = 4;
+pub(super) const HEAD: usize = 4 << 10;
 
 /// An archive can contain itself.
 const DECODERS_MAX: usize = 4;
+
+/// How the bytes of an input become text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Decoding {
+    /// They stay as they are.
+    Raw,
+    /// They are unpacked, and a byte order mark decides. Without one, this encoding does, or the bytes are the text.
+    Text(Option<&'static Encoding>),
+}
 
 #[derive(Debug)]
 pub(crate) struct TextStream {
     bytes: Bytes,
     /// It is a pipe or a terminal: a read may block forever.
     may_block: bool,
+    decoding: Decoding,
     /// The first bytes, until they are recognized.
     head: Option<Vec<u8>>,
-    /// How many NUL bytes came before `head`.
+    /// How many NUL bytes were skipped before `head`.
     zeros: u64,
-    /// What was read to recognize the input, until it is passed on.
-    replay: Option<Replay>,
+    /// The bytes of all holes that have ended.
+    pub(super) hole: u64,
     decoders: usize,
 }
-
-/// NUL bytes, and then a head.
-type Replay = Chain<Take<Repeat>, Cursor<Vec<u8>>>;
 
 /// The result of one read.
 #[derive(Debug)]
 pub(super) enum Piece {
     /// So many bytes, perhaps none.
     Text(usize),
-    /// A hole of so many bytes was skipped.
-    Hole(u64),
-    /// The input is not text, for this reason. Its bytes follow.
+    /// The input is not text, for this reason.
     NotText(&'static str),
     End,
 }
@@ -77,31 +79,34 @@ struct Bytes {
     is_at_end: bool,
 }
 
+impl Decoding {
+    /// Whether the user has said that any byte can be part of a line.
+    pub(super) fn passes_each_byte(self) -> bool {
+        self == Self::Raw || self == Self::Text(Some(UTF_8))
+    }
+}
+
 impl TextStream {
-    pub(super) fn new(file: File, may_block: bool, counter: Option<ProgressBar>) -> Self {
+    pub(super) fn new(
+        file: File,
+        may_block: bool,
+        decoding: Decoding,
+        counter: Option<ProgressBar>,
+    ) -> Self {
         let bytes = Bytes { file, decoder: None, counter, is_at_end: false };
-        Self { bytes, may_block, head: Some(Vec::new()), zeros: 0, replay: None, decoders: 0 }
+        let head = (decoding != Decoding::Raw).then(Vec::new);
+        Self { bytes, may_block, decoding, head, zeros: 0, hole: 0, decoders: 0 }
     }
 
     /// Whether the next read has to wait until the descriptor is ready.
     pub(crate) fn may_block(&self) -> bool {
-        self.may_block && self.replay.is_none()
-    }
-
-    /// Takes the bytes as they are.
-    pub(super) fn decode_nothing(&mut self) {
-        self.head = None;
+        self.may_block
     }
 
     /// Reads once. Until the first text has come, `buffer` must have at least [`HEAD`] bytes.
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Piece> {
         if let Some(head) = self.head.take() {
             return self.recognize(head, buffer);
-        }
-        if let Some(replay) = &mut self.replay {
-            let read = replay.read(buffer)?;
-            self.replay.take_if(|_| read == 0);
-            return Ok(Piece::Text(read));
         }
         let read = self.bytes.read(buffer)?;
         Ok(if read == 0 { Piece::End } else { Piece::Text(read) })
@@ -112,55 +117,64 @@ impl TextStream {
         let read = self.bytes.read(&mut buffer[head.len()..HEAD])?;
         head.extend_from_slice(&buffer[head.len()..][..read]);
         self.may_block &= read > 0;
-        self.count_zeros(&mut head);
+        if !self.decoding.passes_each_byte() && Content::of(&head).is_none() {
+            self.skip_hole(&mut head);
+        }
 
-        // A hole can end just before the end of a read. The few bytes behind it decide only if no more have come.
-        let is_complete = read == 0 || head.len() == HEAD;
-        let has_more = !is_complete && self.zeros > 0 && self.bytes.is_ready();
-        let Some(content) = Content::of(&head, is_complete).filter(|_| !has_more) else {
+        // No line waits here, since no signature has a line feed. A hole can end just before the end of a read, so the
+        // few bytes behind it decide only if no more have come.
+        let is_short = head.len() < Content::SIGNATURE_MAX && !head.contains(&b'\n');
+        let has_more = self.zeros > 0 && head.len() < HEAD && self.bytes.is_ready();
+        if read > 0 && (is_short || has_more) {
             self.head = Some(head);
             return Ok(Piece::Text(0));
-        };
+        }
+        if head.is_empty() && self.zeros > 0 {
+            return Ok(Piece::NotText("it has only NUL bytes; --encoding utf-8 passes them"));
+        }
 
-        let (hole, content) = Content::behind_hole(&head).unwrap_or((0, content));
-        let zeros = mem::take(&mut self.zeros) + hole as u64;
-        let mut head = head.split_off(hole);
+        let content = self.content_of(&mut head);
+        self.hole += mem::take(&mut self.zeros);
         match content {
-            Content::Text { mark } if zeros == 0 => {
-                return (&head[mark..]).read(buffer).map(Piece::Text);
-            }
-            Content::Text { mark } => self.start_replay(0, head.split_off(mark)),
-            Content::NotText(why) => {
-                self.start_replay(zeros, head);
-                return Ok(Piece::NotText(why));
-            }
+            Content::Text { mark } => (&head[mark..]).read(buffer).map(Piece::Text),
+            Content::NotText(why) => Ok(Piece::NotText(why)),
             Content::Encoded(codec) => {
                 self.start_decoder(codec, head)?;
-                self.head = Some(Vec::new());
+                self.head = (!matches!(codec, Codec::Text(_))).then(Vec::new);
+                Ok(Piece::Text(0))
             }
         }
-        Ok(if zeros == 0 { Piece::Text(0) } else { Piece::Hole(zeros) })
     }
 
-    /// Moves NUL bytes from the start of `head` to the count. It moves pairs, so that UTF-16 stays aligned.
-    fn count_zeros(&mut self, head: &mut Vec<u8>) {
+    /// A signature decides first, and then the user's encoding.
+    fn content_of(&mut self, head: &mut Vec<u8>) -> Content {
+        match (Content::of(head), self.decoding) {
+            (Some(Content::NotText(_)), it) if it.passes_each_byte() => Content::Text { mark: 0 },
+            (Some(content), _) => content,
+            (None, Decoding::Text(Some(encoding))) => {
+                // UTF-16 begins at an even offset, so the last NUL byte was half of its first character.
+                if [UTF_16BE, UTF_16LE].contains(&encoding) && self.zeros % 2 == 1 {
+                    head.insert(0, 0);
+                    self.zeros -= 1;
+                }
+                Content::text(encoding, 0)
+            }
+            (None, _) => Content::Text { mark: 0 },
+        }
+    }
+
+    /// Moves the NUL bytes at the start of `head` to the count.
+    fn skip_hole(&mut self, head: &mut Vec<u8>) {
         let zeros = leading_zeros(head);
-        let moved = zeros.saturating_sub(ZEROS_KEPT) / 2 * 2;
         // The NUL bytes of `/dev/zero` never end.
-        if moved == 0 || (self.zeros == 0 && self.bytes.is_character_device()) {
+        if zeros == 0 || (self.zeros == 0 && self.bytes.is_character_device()) {
             return;
         }
-        let is_inside_hole = zeros == head.len();
-        head.drain(..moved);
-        self.zeros += moved as u64;
-
-        if is_inside_hole && !self.may_block {
+        head.drain(..zeros);
+        self.zeros += zeros as u64;
+        if head.is_empty() && !self.may_block {
             self.zeros += self.bytes.seek_to_data().unwrap_or(0);
         }
-    }
-
-    fn start_replay(&mut self, zeros: u64, head: Vec<u8>) {
-        self.replay = Some(io::repeat(0).take(zeros).chain(Cursor::new(head)));
     }
 
     fn start_decoder(&mut self, codec: Codec, head: Vec<u8>) -> io::Result<()> {

@@ -9,7 +9,7 @@ use crate::command::terminal::say;
 
 #[derive(Debug)]
 pub(crate) enum Warning {
-    /// An input that is no lines of text, in a format that takes any bytes.
+    /// An input whose lines end in CR alone, in a format that takes any bytes.
     NotText(Error),
     /// A field of the key that is missing or empty in every line.
     NoKey { field: String, first: Excerpt },

@@ -16,6 +16,7 @@ use rustix::io::Errno;
 use super::output::spinner;
 use super::stream::{self, StreamArgs};
 use super::{Error, LINES};
+use crate::command::input::why_not_plain;
 use crate::command::signal::StopSignals;
 use crate::command::terminal::say;
 use crate::command::values::{size_within, time_within};
@@ -31,7 +32,7 @@ const LOOK: Duration = Duration::from_millis(200);
 /// Store the lines of standard input. It ends with 0 only when all of them are on the disk.
 ///
 /// A line is stored as it is, whatever its bytes are, and may have 16 MiB. The lines that have come are synced at once,
-/// so the command can run for a long time.
+/// so the command can run for a long time. An input with the signature of gzip, zstd, UTF-16 or an archive is refused.
 ///
 /// After a signal or an error, it says how many lines are on the disk.
 #[derive(Debug, clap::Args)]
@@ -44,6 +45,10 @@ pub(super) struct Args {
     /// Size at which a new segment begins
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = size_within(1, 1 << 31))]
     segment_size: u64,
+
+    /// Store the bytes between the line feeds also if the input is no text
+    #[arg(long)]
+    raw: bool,
 
     /// Show only errors
     #[arg(short, long)]
@@ -93,8 +98,8 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
     let journal = builder.start(&engine)?;
 
     let bar = spinner("lines on the disk", args.quiet);
-    let sent =
-        Sending { lines, journal: &journal, count: 0, unsynced_bytes: 0 }.run(&signals, &bar);
+    let sent = Sending { lines, journal: &journal, count: 0, unsynced_bytes: 0, is_raw: args.raw }
+        .run(&signals, &bar);
     let closed = journal.close();
     drop(bar);
 
@@ -151,6 +156,7 @@ struct Sending<'a> {
     journal: &'a Journal<Vec<u8>>,
     count: u64,
     unsynced_bytes: usize,
+    is_raw: bool,
 }
 
 impl Sending<'_> {
@@ -185,6 +191,9 @@ impl Sending<'_> {
     }
 
     fn send(&mut self, line: Vec<u8>) -> Result<(), Error> {
+        if self.count == 0 && !self.is_raw {
+            check_first_line(&line)?;
+        }
         self.count += 1;
         self.unsynced_bytes += line.len();
         if self.unsynced_bytes < UNSYNCED_BYTES_MAX {
@@ -195,6 +204,20 @@ impl Sending<'_> {
         self.unsynced_bytes = 0;
         Ok(())
     }
+}
+
+/// A journal keeps its records for good, so the command converts nothing, and refuses what needs a conversion.
+fn check_first_line(line: &[u8]) -> Result<(), Error> {
+    if let Some(why) = why_not_plain(line) {
+        return Err(Error::NotText(why));
+    }
+    // UTF-16 without a byte order mark cannot be told from binary messages, which are stored rightly.
+    if line.contains(&0) {
+        say(format_args!(
+            "warning: line 1 has NUL bytes, and is stored as it is; convert UTF-16 with iconv, or give --raw"
+        ));
+    }
+    Ok(())
 }
 
 /// Reads from standard input. Returns none if nothing has come for a moment, and fails after a signal.

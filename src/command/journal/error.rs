@@ -17,6 +17,8 @@ pub(crate) enum Error {
     OtherSchema(Schema),
     /// The line with this number cannot be a record.
     LongLine(u64),
+    /// The input of `append` is no plain text, for this reason.
+    NotText(&'static str),
     Input(io::Error),
     Output(io::Error),
     Signal(Signal),
@@ -107,6 +109,10 @@ impl fmt::Display for Error {
             Self::LongLine(number) => {
                 write!(f, "line {number} is longer than {} MiB", RECORD_BYTES_MAX >> 20)
             }
+            Self::NotText(why) => write!(
+                f,
+                "standard input is not text in lines; {why}. With --raw, its bytes are stored"
+            ),
             Self::Input(error) => write!(f, "cannot read standard input: {error}"),
             Self::Output(error) => write!(f, "cannot write standard output: {error}"),
             Self::Signal(signal) => signal.fmt(f),

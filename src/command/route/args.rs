@@ -33,7 +33,8 @@ const COMMAND_THREADS_MAX: usize = 8;
 /// Split lines or CSV records by a key: equal keys reach the same file or command, in order.
 ///
 /// Every line gets the next sequence number: 1, 2, 3 and so on over all files. It goes to one
-/// receiver, or to all. The lines of a file keep their order. An input may be gzip, zstd or UTF-16.
+/// receiver, or to all. Files are read one after the other, and pipes side by side. An input may be
+/// gzip, zstd or UTF-16.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples and exit codes.")]
 pub(crate) struct Args {
@@ -95,7 +96,7 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "format")]
     json: bool,
 
-    /// Read the files one after the other, so that the same input gives the same outputs
+    /// Read also pipes one after the other, so that the same input gives the same outputs
     #[arg(long)]
     in_order: bool,
 
@@ -125,13 +126,15 @@ const AFTER_HELP: &str = "\
 A SIZE is in bytes, KiB, MiB or GiB: 512K and 512KiB are 524288.
 
 Input, as recognized by its first 4 KiB:
-  UTF-16      Without a byte order mark, over a quarter of the characters must be ASCII.
+  UTF-16      It needs a byte order mark, or --encoding.
   gzip, zstd  Damaged data is an error. Zero padding is skipped behind a checksum.
   a hole      NUL bytes before the text, as logrotate's copytruncate leaves them, are skipped with a
               warning, however many they are. Line 1 can then be the rest of a line.
   CRLF        The CR stays, and is never part of a key. In a table, a CR alone becomes LF.
-  not text    Other NUL bytes, zip, xz, UTF-32, and a log whose lines end in CR alone are refused
-              with --csv, --tsv, --jsonl, --exec or --format plain. Otherwise they get a warning.
+              A log whose lines end in CR alone is refused with --jsonl, --exec or --format plain,
+              and otherwise gets a warning.
+  not text    Other NUL bytes, zip, xz and UTF-32 are refused. With --encoding utf-8 they pass, and
+              so does a hole.
 
 Distribution (--by):
   hash         Lines with equal keys go to the same receiver, in every run, as long as --receivers
@@ -141,7 +144,7 @@ Distribution (--by):
                With more than one receiver it needs --out or --exec. The slowest limits the speed.
 
 Output (--format):
-  plain  The lines as they were, without a byte order mark. UTF-16 becomes UTF-8.
+  plain  The lines as they were, without a byte order mark. Converted text is UTF-8.
   tsv    Sequence number, file, line number and text, separated by tabs. The text comes last and is
          unchanged. In a file name, tab, newline, return and backslash are \\t, \\n, \\r and \\\\.
   json   {\"seq\":1,\"file\":\"a.log\",\"line\":1,\"text\":\"...\"}, one object per line.
@@ -150,8 +153,8 @@ Output (--format):
          A file name that is not UTF-8 has \"file_base64\" instead of \"file\".
 
   A terminal gets control characters as escapes, such as \\u{1b}. A pipe or file gets every byte.
-  The sequence numbers are one order over all files. The lines of one file keep their order. Lines
-  of different files are in the order in which they were read; only --in-order fixes that.
+  The sequence numbers are one order over all files. The lines of a pipe come between those of other
+  inputs as they arrive; only --in-order fixes that.
   Sequence numbers rise in each output, also if several receivers share standard output.
   A header has the sequence number 0. A last line without a line feed gets one.
   A line waits in a write buffer for 50 ms at most, plus 1 ms for each output.
@@ -242,7 +245,7 @@ impl Args {
         (is_table && options.has_quotes).then(|| Quotes::new(options.separator))
     }
 
-    /// Whether an input that is not text is refused.
+    /// Whether the lines stay as they were, or have fields that need text.
     pub(super) fn needs_text(&self) -> bool {
         self.fields.needs_text() || self.exec.is_some() || self.format == Some(Format::Plain)
     }

@@ -1,4 +1,5 @@
-//! Reads a chunk from each open input in turn.
+//! Reads a chunk from each open input in turn. Of the regular files, only one is read at a time, so that the lines of a
+//! key keep their order from one file to the next.
 //!
 //! ```text
 //!  the first input that is ready ─▶ its partial line of the last chunk + what is read now
@@ -21,19 +22,23 @@ use std::sync::Arc;
 
 use indicatif::ProgressBar;
 
-use super::args::MemoryPlan;
+use super::args::Args;
 use super::buffers::{Buffer, BufferPool};
 use super::chunk::Chunk;
 use super::distributor::Distributor;
 use super::error::Error;
 use super::stop::{Blocking, StopListener};
-use crate::command::input::{Inputs, Line, OpenInput, Span, Splitter};
+use crate::command::input::{Decoding, Input, Inputs, Line, OpenInput, Span, Splitter};
 
 pub(super) struct Reader<'a> {
     inputs: Inputs,
     /// In the order of their next turns.
     open: VecDeque<Reading>,
+    /// The regular files that wait for the end of the one before them.
+    waiting: VecDeque<Input>,
+    /// The limit for both together.
     open_max: usize,
+    decoding: Decoding,
     pool: Arc<BufferPool>,
     splitter: Splitter,
     distributor: Distributor,
@@ -49,22 +54,33 @@ pub(super) struct Reader<'a> {
 /// An open input, between two turns.
 struct Reading {
     input: OpenInput,
+    is_file: bool,
     partial_line: Vec<u8>,
+}
+
+impl Reading {
+    fn new(input: Input, decoding: Decoding, counter: Option<ProgressBar>) -> Self {
+        let is_file = !input.may_block;
+        Self { input: OpenInput::new(input, decoding, counter), is_file, partial_line: Vec::new() }
+    }
 }
 
 impl<'a> Reader<'a> {
     pub(super) fn new(
         inputs: Inputs,
-        memory: MemoryPlan,
+        args: &Args,
         splitter: Splitter,
         distributor: Distributor,
         stop: &'a StopListener,
         bytes_read: ProgressBar,
     ) -> Self {
+        let memory = args.memory_plan();
         Self {
             inputs,
             open: VecDeque::new(),
+            waiting: VecDeque::new(),
             open_max: memory.open_inputs,
+            decoding: args.fields.decoding(),
             pool: BufferPool::new(memory.pool, memory.chunk),
             splitter,
             distributor,
@@ -80,11 +96,16 @@ impl<'a> Reader<'a> {
     pub(super) fn try_files(&mut self, trial: Splitter) -> Result<(), Error> {
         let splitter = std::mem::replace(&mut self.splitter, trial);
         for input in self.inputs.reopen_files() {
-            let mut file =
-                Reading { input: OpenInput::new(input?, None), partial_line: Vec::new() };
-            while self.chunk.take().is_none() && !file.input.position.is_at_end {
+            let mut file = Reading::new(input?, self.decoding, None);
+            let mut has_text = false;
+            while !has_text && !file.input.position.is_at_end {
                 first_ready([&file.input].into_iter(), self.stop)?;
-                self.read_chunk(&mut file)?;
+                has_text = if self.splitter.needs_text {
+                    self.read_chunk(&mut file)?;
+                    self.chunk.take().is_some()
+                } else {
+                    file.input.read(self.pool.take().unfilled(), &self.splitter.warnings)? > 0
+                };
             }
         }
         self.splitter = splitter;
@@ -131,11 +152,7 @@ impl<'a> Reader<'a> {
 
     /// Reads from the next input that is ready. Returns false if no input is left.
     fn take_turn(&mut self) -> Result<bool, Error> {
-        while self.open.len() < self.open_max {
-            let Some(input) = self.inputs.next()? else { break };
-            let input = OpenInput::new(input, Some(self.bytes_read.clone()));
-            self.open.push_back(Reading { input, partial_line: Vec::new() });
-        }
+        self.open_more()?;
         if self.open.is_empty() {
             return Ok(false);
         }
@@ -147,6 +164,22 @@ impl<'a> Reader<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// Begins to read each further pipe that may be open, and the next regular file if the last one has ended.
+    fn open_more(&mut self) -> Result<(), Error> {
+        let begin = |input| Reading::new(input, self.decoding, Some(self.bytes_read.clone()));
+        while self.open.len() + self.waiting.len() < self.open_max {
+            match self.inputs.next()? {
+                Some(pipe) if pipe.may_block => self.open.push_back(begin(pipe)),
+                Some(file) => self.waiting.push_back(file),
+                None => break,
+            }
+        }
+        if !self.open.iter().any(|it| it.is_file) {
+            self.open.extend(self.waiting.pop_front().map(begin));
+        }
+        Ok(())
     }
 
     /// Sets `chunk` if the input has complete lines, also if an error follows them.
@@ -163,13 +196,13 @@ impl<'a> Reader<'a> {
     ///
     /// The buffer then grows, but each read stays small. So the bytes after that line fit into the next buffer.
     fn fill(&mut self, buffer: &mut Buffer, reading: &mut Reading) -> Result<(), Error> {
-        let Reading { input, partial_line } = reading;
+        let Reading { input, partial_line, .. } = reading;
         buffer.put(partial_line);
         loop {
             if buffer.is_full() {
                 buffer.grow(self.splitter.max_line + Splitter::LINE_END_MAX);
             }
-            let read = input.read(buffer.unfilled(), &self.splitter)?;
+            let read = input.read(buffer.unfilled(), &self.splitter.warnings)?;
             buffer.advance(read);
             let text = buffer.filled();
             let used = self.splitter.split(text, &mut input.position, &mut self.spans)?;

@@ -62,12 +62,11 @@ pub(super) fn route(args: &Args) -> Result<Outcome, Error> {
     // The first line of a pipe may take long. The start waits for it only if it can change the outputs.
     let reads_ahead = inputs.bytes().is_some()
         || args.fields.has_header()
-        || (args.needs_text() && args.out.is_some());
+        || (args.needs_text() && args.out.is_some())
+        || args.force;
     let splitter = args.splitter(progress.warnings())?;
-    let mut reader = Reader::new(inputs, memory, splitter, distributor, &stop, progress.counter());
-    if args.needs_text() {
-        reader.try_files(trial)?;
-    }
+    let mut reader = Reader::new(inputs, args, splitter, distributor, &stop, progress.counter());
+    reader.try_files(trial)?;
     if reads_ahead {
         reader.read_ahead()?;
     }

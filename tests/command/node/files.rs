@@ -188,8 +188,8 @@ fn a_log_that_is_the_undelivered_file_keeps_its_lines() {
 #[test]
 fn json_behind_a_comment_is_a_warning() {
     let user = User::new();
-    fs::write(user.path("in"), "// limits\n{\n  \"limit\": 21\n}\n").unwrap();
-    let mut exposer = user.piped("expose 1 in");
+    let mut exposer = user.piped("expose 1");
+    exposer.0.stdin.take().unwrap().write_all(b"// limits\n{\n  \"limit\": 21\n}\n").unwrap();
     assert!(lines_of(&mut exposer.0.stderr).next().unwrap().unwrap().contains("--whole"));
 }
 
@@ -197,8 +197,9 @@ fn json_behind_a_comment_is_a_warning() {
 fn an_exposer_warns_if_it_offers_only_the_last_line_of_a_document() {
     let user = User::new();
     for (content, args, warns) in [
-        ("port: 80\nhost: a\n", "in", true),
-        ("port: 80\nhost: a\n", "in --raw", true),
+        ("port: 80\nhost: a\n", "in", false),
+        ("port: 80\nhost: a\n", "in --lines", false),
+        ("port: 80\nhost: a\n", "- --raw", true),
         ("port: 80\nhost: a", "-", true),
         ("port: 80\nhost: a\n", "in --whole", false),
         ("port: 80\n\n", "in", false),
@@ -257,13 +258,16 @@ fn a_subscriber_without_standard_output_does_not_start() {
 }
 
 #[test]
-fn an_exposer_takes_a_file_and_json_over_several_lines() {
+fn an_exposer_offers_a_whole_file_unless_it_is_read_by_lines() {
     const JSON: &str = "{\n  \"limit\": 21\n}\n";
     let files = forms(JSON).map(|form| (form, "in", JSON));
     let others = [
         (b"21\r\n\r\n".to_vec(), "--file=in", "21\n"),
         (b"a,b\n1,\"2\n3\"\n".to_vec(), "in --csv --header", "1,\"2\n3\"\n"),
         (Vec::new(), "--whole", JSON),
+        (b"limit: 5\nmode: safe\n".to_vec(), "in", "limit: 5\nmode: safe\n"),
+        (b"[desk]\nlimit = 5\n".to_vec(), "in", "[desk]\nlimit = 5\n"),
+        (b"{\n\n".to_vec(), "in --lines", "{\n"),
     ];
     for (content, args, expected) in files.into_iter().chain(others) {
         let user = User::new();

@@ -156,3 +156,23 @@ fn each_line_of_a_tag_names_its_object_with_all_tags() {
     assert_eq!(text(&printed(&[])), "\"heat\" #\"hall\" #7\ta\n\"heat\" #\"hall\" #7\tb\n");
     assert_eq!(text(&printed(&[r#""heat""#, r#"--tag="hall""#])), "a\nb\n");
 }
+
+#[test]
+fn an_observer_leaves_out_a_state_whose_exposer_had_gone_before_its_start() {
+    let user = User::new();
+    let (_keeper, kept) = start(&user, "observe 1 --json", "");
+    wait_until_shown(&user, "none");
+    assert!(start(&user, "expose 1 --exit", "old\n").0.0.wait().unwrap().success());
+    assert!(kept.iter().any(|line| !line.contains(r#""stale":null"#)));
+
+    let silent = user.run(&["observe", "1", "--count", "1", "--timeout", "1"]);
+    assert_eq!((silent.status.code(), text(&silent.stdout)), (Some(1), ""));
+    let with_json = user.run(&["observe", "1", "--count", "1", "--json"]);
+    assert!(text(&with_json.stdout).contains(r#""text":"old""#));
+
+    let (mut observer, lines) = start(&user, "observe 1 --count 1 --name reader", "");
+    wait_until_shown(&user, "reader");
+    start(&user, "expose 1 --exit", "new\n").0.0.wait().unwrap();
+    assert_eq!(lines.recv_timeout(LONG).unwrap(), "new");
+    assert!(observer.0.wait().unwrap().success());
+}

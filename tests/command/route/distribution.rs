@@ -1,7 +1,7 @@
 //! `--by` decides which receivers get a line. With every rule, each line is written.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 
 use super::workspace::{
     AssertStatus, Workspace, assert_dense, assert_in_order, assert_summary_matches, lines, rows_in,
@@ -200,4 +200,18 @@ fn a_key_that_no_line_has_is_reported_with_the_first_line() {
     let run = workspace.shell("route -d , -n 4 -k 2 a");
     run.warns("no line has a value in field 2").warns("`id;customer\\u{1b}[2J`");
     assert!(workspace.shell("route -q -d , -k 2 a").succeeds().stderr.is_empty());
+}
+
+#[test]
+fn the_lines_of_a_key_keep_their_order_from_file_to_file_beside_a_silent_pipe() {
+    let workspace = Workspace::new();
+    let days = [1, 2, 3].map(|day| lines(&format!("ada {day}"), 30_000));
+    for (day, text) in ["a", "b", "c"].into_iter().zip(&days) {
+        workspace.write(day, text);
+    }
+    let mut child = start(&mut workspace.script("gzip a; route -q -k 1 --format plain a.gz - b c"));
+    let mut printed = vec![0; days.concat().len()];
+    child.stdout.as_mut().unwrap().read_exact(&mut printed).unwrap();
+    assert!(printed == days.concat().as_bytes());
+    assert!(child.wait().unwrap().success());
 }

@@ -38,8 +38,6 @@ fn marks_utf16_and_compression_change_no_output() {
             marked.clone().into_bytes(),
             utf16(&marked, u16::to_le_bytes),
             utf16(&marked, u16::to_be_bytes),
-            utf16(&clean, u16::to_le_bytes),
-            utf16(&clean, u16::to_be_bytes),
             gzip(clean.as_bytes()),
             gzip(&utf16(&marked, u16::to_le_bytes)),
             [gzip(front), gzip(back)].concat(),
@@ -55,6 +53,36 @@ fn marks_utf16_and_compression_change_no_output() {
             assert!(piped.stdout == clean.as_bytes(), "form {nth}");
         }
     }
+}
+
+#[test]
+fn the_option_names_the_encoding_of_each_input_without_a_mark() {
+    let workspace = Workspace::new();
+    let clean = lines("Köln€", 2000);
+    let (latin, ..) = encoding_rs::WINDOWS_1252.encode(&clean);
+    for (encoding, form) in [
+        ("utf-16le", utf16(&clean, u16::to_le_bytes)),
+        ("UTF-16BE", utf16(&clean, u16::to_be_bytes)),
+        ("utf-16le", gzip(&utf16(&clean, u16::to_le_bytes))),
+        ("windows-1252", latin.to_vec()),
+        ("windows-1252", format!("\u{feff}{clean}").into_bytes()),
+        ("utf-8", utf16(&format!("\u{feff}{clean}"), u16::to_be_bytes)),
+    ] {
+        let parts = workspace.parts(&format!("--format plain --encoding {encoding}"), form);
+        assert!(parts == [&*clean], "{encoding}");
+    }
+    for order in [u16::to_le_bytes, u16::to_be_bytes] {
+        workspace.write("in", utf16(&clean, order));
+        workspace.shell("route in").fails(1, "give --encoding utf-16le");
+    }
+    for hole in [5000, 4096] {
+        workspace.write("in", behind_zeros(hole, utf16(&clean, u16::to_be_bytes)));
+        let run = workspace.shell("route --format plain --encoding utf-16be in");
+        assert!(run.warns(&format!("a hole of {hole} NUL")).stdout == clean.as_bytes());
+    }
+    workspace.write("in", b"a\n\x81 b\n");
+    workspace.shell("route --encoding shift_jis in").fails(1, "in: cannot be read as Shift_JIS");
+    workspace.shell("route --encoding klingon in").fails(2, "give an encoding such as");
 }
 
 #[test]
@@ -90,15 +118,18 @@ fn damaged_data_is_an_error_that_names_the_file() {
 }
 
 #[test]
-fn what_is_not_text_is_refused_or_warned_of() {
+fn what_is_not_text_is_refused_before_an_output_changes() {
     let workspace = Workspace::new();
+    let earlier = workspace.parts("", "a\n");
+    workspace.write("good", "b\n");
     for bytes in [&b"\x7fELF\x02\0\0\n"[..], b"PK\x03\x04", b"\xff\xfe\0\0", &gzip(b"\0\0\0")] {
         workspace.write("in", bytes);
-        for option in ["--csv", "--tsv", "--exec 'touch started'", "--format plain"] {
-            workspace.shell(&format!("route {option} in")).fails(1, "in: is not text");
+        for option in ["--csv", "--exec 'touch started'", "--format plain", "", "-f -o out"] {
+            workspace.shell(&format!("route {option} good in")).fails(1, "in: is not text");
         }
-        assert!(!workspace.shell("route in").warns("in: is not text").stdout.is_empty());
+        workspace.shell("cat in | route -f -o out").fails(1, "standard input: is not text");
     }
+    assert_eq!(workspace.texts("out"), earlier);
     assert!(!workspace.path("started").exists());
     workspace.shell(r"printf 'a\rb\r' | route --format plain").fails(1, "CR alone");
 }
@@ -145,8 +176,7 @@ fn a_hole_at_the_start_changes_no_output() {
     let expected = workspace.parts("-n 8 -k 1,2", &clean);
     let plain = [1, 2, 5, 4090, 4096, 70_001].map(|hole| (hole, behind_zeros(hole, &clean)));
     let encoded = [
-        (5000, behind_zeros(5000, utf16(&clean, u16::to_le_bytes))),
-        (5000, behind_zeros(5000, utf16(&clean, u16::to_be_bytes))),
+        (5001, behind_zeros(5001, utf16(&format!("\u{feff}{clean}"), u16::to_le_bytes))),
         (4095, behind_zeros(4095, format!("\u{feff}{clean}"))),
         (4095, behind_zeros(4095, gzip(clean.as_bytes()))),
         (70_001, gzip(&behind_zeros(70_001, &clean))),
@@ -192,21 +222,19 @@ fn a_line_behind_a_hole_does_not_wait_for_more_input() {
 }
 
 #[test]
-fn binary_data_that_begins_with_nul_bytes_is_not_text_and_keeps_them() {
+fn binary_data_that_begins_with_nul_bytes_is_not_text_and_passes_whole_as_utf8() {
     let workspace = Workspace::new();
     for bytes in [
         behind_zeros(10_000, ""),
         behind_zeros(3, b"\x18ftypmp42\0\0\0\0\n"),
-        behind_zeros(3, b"\x06hello\n"),
         behind_zeros(3, b"a\0\0\0\n"),
         behind_zeros(2, b"\xfe\xff\0\0\0a"),
-        behind_zeros(510, b"\x55\xaa"),
         behind_zeros(4090, b"disk\nimage\0\x02"),
         behind_zeros(100_001, b"\x01CD001\x01\0"),
     ] {
         workspace.write("in", &bytes);
         workspace.shell("route --format plain in").fails(1, "in: is not text");
-        let rows = rows_in(&workspace.shell("route in").warns("in: is not text").stdout, 1);
+        let rows = rows_in(&workspace.shell("route --encoding utf-8 in").succeeds().stdout, 1);
         let read = Vec::from_iter(rows.into_iter().map(|row| row.text)).join(&b'\n');
         assert!(read == bytes.strip_suffix(b"\n").unwrap_or(&bytes));
     }

@@ -3,12 +3,14 @@
 use std::path::PathBuf;
 
 use clap::{ArgAction, ArgGroup};
+use encoding_rs::Encoding;
 
 use super::json_key::JsonKey;
 use super::splitter::Syntax;
 use super::table::{Table, TableOptions};
 use crate::command::input::error::Error;
 use crate::command::input::select::{Column, KeyField};
+use crate::command::input::stream::Decoding;
 use crate::command::input::warning::Warnings;
 use crate::command::values::number;
 
@@ -37,6 +39,19 @@ pub(crate) struct FieldArgs {
 
     #[command(flatten)]
     pub(crate) table: TableArgs,
+
+    #[command(flatten)]
+    encoding: EncodingArgs,
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct EncodingArgs {
+    /// Convert an input without a byte order mark from this encoding to UTF-8: utf-16le, windows-1252, shift_jis, ...
+    ///
+    /// Bytes that are no character are an error. Without this option the bytes stay as they are, and an input with a
+    /// NUL byte in its first 4 KiB is refused. With utf-8, each byte passes.
+    #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
+    encoding: Option<&'static Encoding>,
 }
 
 #[derive(Clone, Debug, clap::Args)]
@@ -73,12 +88,16 @@ pub(crate) struct TableArgs {
 }
 
 impl FieldArgs {
-    pub(crate) fn without_key(table: TableArgs) -> Self {
-        Self { key: Vec::new(), delimiter: None, jsonl: false, table }
+    pub(crate) fn without_key(table: TableArgs, encoding: EncodingArgs) -> Self {
+        Self { key: Vec::new(), delimiter: None, jsonl: false, table, encoding }
     }
 
     pub(crate) fn key(&self) -> Option<Vec<Column>> {
         (!self.key.is_empty()).then(|| self.key.clone())
+    }
+
+    pub(crate) fn decoding(&self) -> Decoding {
+        Decoding::Text(self.encoding.encoding)
     }
 
     pub(crate) fn is_table(&self) -> bool {
@@ -133,6 +152,11 @@ impl FieldArgs {
             key: self.key.clone(),
         })
     }
+}
+
+fn parse_encoding(name: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label_no_replacement(name.as_bytes())
+        .ok_or("give an encoding such as utf-8, utf-16le, utf-16be, windows-1252, shift_jis or gbk")
 }
 
 fn parse_delimiter(text: &str) -> Result<String, String> {

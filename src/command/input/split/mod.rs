@@ -23,5 +23,5 @@ mod splitter;
 mod table;
 
 pub(crate) use dialect::Quotes;
-pub(crate) use fields::{FieldArgs, TableArgs};
+pub(crate) use fields::{EncodingArgs, FieldArgs, TableArgs};
 pub(crate) use splitter::{Position, Splitter};

@@ -26,7 +26,7 @@ pub(crate) struct Splitter {
     pub(crate) syntax: Syntax,
     pub(crate) selector: Selector,
     pub(crate) max_line: usize,
-    /// Whether an input that is no lines of text is an error.
+    /// Whether an input whose lines end in CR alone is an error.
     pub(crate) needs_text: bool,
     pub(crate) warnings: Warnings,
 }
@@ -77,7 +77,7 @@ impl Splitter {
     ) -> Result<usize, Error> {
         let is_table = matches!(self.syntax, Syntax::Table(_));
         if !is_table && at.is_at_end && at.line == 1 && text.trim_ascii_end().contains(&b'\r') {
-            self.not_text(&at.source, "its lines end in CR alone: convert it with tr '\\r' '\\n'")?;
+            self.report_lone_returns(&at.source)?;
         }
         let max_line = self.max_line;
         let mut scan = Scan { text, start: 0, max_line, selector: &mut self.selector, spans };
@@ -99,8 +99,9 @@ impl Splitter {
         Ok(used)
     }
 
-    /// Refuses an input that is no lines of text, or warns of it.
-    pub(crate) fn not_text(&self, source: &SourceFile, why: &'static str) -> Result<(), Error> {
+    /// Refuses an input whose lines end in CR alone, or warns of it.
+    fn report_lone_returns(&self, source: &SourceFile) -> Result<(), Error> {
+        let why = "its lines end in CR alone: convert it with tr '\\r' '\\n'";
         let error = Error::NotText { name: source.name.clone(), why };
         if self.needs_text {
             return Err(error);

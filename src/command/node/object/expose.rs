@@ -1,4 +1,4 @@
-//! `mainspring expose`: offers the newest line of the input as the state of an object.
+//! `mainspring expose`: offers a file, or the newest line of the input, as the state of an object.
 
 use std::cell::Cell;
 use std::future;
@@ -17,16 +17,18 @@ use mainspring::object::{
 use tokio::sync::{oneshot, watch};
 
 use super::observe::is_json;
-use super::states::States;
+use super::states::{States, Unit};
 use super::{ExchangeArgs, Subject, SubjectArgs, watched};
-use crate::command::input::{FieldArgs, ProtectedFiles, RecordOptions, Records, TableArgs};
+use crate::command::input::{
+    EncodingArgs, FieldArgs, ProtectedFiles, RecordOptions, Records, TableArgs,
+};
 use crate::command::node::error::Error;
 use crate::command::values::{number, time};
 
-/// Offer each line of the input as the state of a shared object.
+/// Offer a file, or each line of standard input, as the state of a shared object.
 ///
-/// A line that is no JSON is sent as text. Of several exposers one is elected; the others keep their newest lines, and
-/// take over when it ends. At the end of the input, the last state stays until Ctrl-C.
+/// A state that is no JSON is sent as text. Of several exposers one is elected; the others keep their newest states,
+/// and take over when it ends. At the end of the input, the last state stays until Ctrl-C.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples and exit codes.")]
 pub(crate) struct Args {
@@ -41,23 +43,28 @@ pub(crate) struct Args {
     #[arg(short, long, value_name = "FILE", conflicts_with = "path")]
     file: Option<PathBuf>,
 
-    /// Offer the whole input as one state [default for a regular file with JSON over several lines]
-    ///
-    /// An empty input is an error.
+    /// Offer the whole input as one state [default for a regular FILE that is no table]
     #[arg(long, conflicts_with = "table")]
     whole: bool,
 
+    /// Offer each line as a state [default for standard input and pipes]
+    #[arg(long, conflicts_with = "whole")]
+    lines: bool,
+
     /// Decode nothing: offer the bytes as they are
-    #[arg(long, conflicts_with = "table")]
+    #[arg(long, conflicts_with_all = ["table", "encoding"])]
     raw: bool,
 
     #[command(flatten)]
     table: TableArgs,
 
+    #[command(flatten)]
+    encoding: EncodingArgs,
+
     /// End with the input, when the last state has arrived
     ///
-    /// A state has arrived when an observer's node has confirmed it. An empty input has no state, and the command
-    /// exits with 0 unless --whole is given.
+    /// A state has arrived when an observer's node has confirmed it. An input without lines has no state, and the
+    /// command exits with 0. A whole input that is empty is an error.
     #[arg(long)]
     exit: bool,
 
@@ -75,7 +82,7 @@ pub(crate) struct Args {
 
 const AFTER_HELP: &str = r#"Examples:
   mainspring expose '"temperature"' < readings
-  mainspring expose '"limits"' limits.json
+  mainspring expose '"limits"' limits.yaml             the whole file is one state
   curl -s localhost:8080/status | mainspring expose '"status"' --whole
   echo 21.5 | mainspring expose '{"room":1}' --tag '"sensor"' --exit
   echo 30 | mainspring expose --tag '"timeout"'        for each such object that is observed
@@ -92,16 +99,25 @@ Exit codes:
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let subject = args.subject.parse()?;
     let state_max = args.exchange.state_max;
+    let path = args.path.clone().or_else(|| args.file.clone());
     let records = Records::open(RecordOptions {
-        files: args.path.clone().or_else(|| args.file.clone()).as_slice(),
-        fields: &FieldArgs::without_key(args.table.clone()),
+        files: path.as_slice(),
+        fields: &FieldArgs::without_key(args.table.clone(), args.encoding.clone()),
         is_raw: args.raw,
         line_max: state_max.saturating_add(b"\r".len()),
         protected: ProtectedFiles::default(),
         bar: (!args.raw).then(ProgressBar::hidden),
     });
     let records = records.map_err(|error| Error::of_inputs("expose", error))?;
-    let states = States { records, is_whole: args.whole, is_raw: args.raw, state_max };
+    let is_document =
+        path.is_some_and(|it| it != *"-") && records.are_files() && !records.is_table();
+    let unit = match (args.whole, args.lines) {
+        (true, _) => Unit::Whole,
+        (_, true) => Unit::Line,
+        _ if is_document => Unit::Document,
+        _ => Unit::Stream,
+    };
+    let states = States { records, unit, is_raw: args.raw, state_max };
     let command = async |exchange: &_, _: &_| expose(args, subject, states, exchange).await;
     match args.exchange.run_and_leave(HomeOffer::IfAlone, args.timeout, command)? {
         true => Ok(()),

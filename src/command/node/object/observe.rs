@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, stream};
 use mainspring::object::{
-    Denial, Exchange, HomeOffer, ObjectDescriptor, ObjectObserveContract, ObjectState,
+    Denial, Exchange, Freshness, HomeOffer, ObjectDescriptor, ObjectObserveContract, ObjectState,
     ObjectStateStream, TagObserveContract,
 };
 use serde::de::IgnoredAny;
@@ -28,6 +28,8 @@ use crate::command::values::{number, time};
 /// It runs until Ctrl-C, and prints the newest state whenever that changes. States that come faster than they are
 /// printed are passed over.
 ///
+/// Without --json, a state is left out if its exposer had gone before the command began.
+///
 /// Each state is printed once, also when the home changes. An exposer that has reconnected publishes its state anew,
 /// so that state is printed again. With --tag alone, each line of a state begins with the object, its tags and a
 /// tab, and a warning says if ended objects may be missing.
@@ -43,8 +45,7 @@ pub(crate) struct Args {
 
     /// End after this many states
     ///
-    /// A state that arrives stale counts. A state that --json prints again, because its freshness or its version has
-    /// changed, does not count.
+    /// A state that --json prints again, because its freshness or its version has changed, does not count.
     #[arg(short, long, value_name = "N", value_parser = number(1_u64..))]
     count: Option<u64>,
 
@@ -75,15 +76,17 @@ Exit codes:
   141  the reader of standard output has closed it, as `head` does"#;
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
+    let began = Instant::now();
     let subject = args.subject.parse()?;
     args.exchange.run(HomeOffer::IfAlone, async |exchange, place| {
-        observe(args, subject, exchange, place).await
+        observe(args, subject, began, exchange, place).await
     })
 }
 
 async fn observe(
     args: &Args,
     subject: Subject,
+    began: Instant,
     exchange: &Exchange,
     place: &Place,
 ) -> Result<(), Error> {
@@ -98,9 +101,18 @@ async fn observe(
         }
     };
     let mut states = streams.flat_map_unordered(None, |mut states: ObjectStateStream| {
+        // A state that was left out is new when it comes again with an exposer.
+        let mut was_left_out = false;
         stream::poll_fn(move |cx| {
             let next = ready!(states.poll_next_unpin(cx));
-            Poll::Ready(next.map(|state| (states.descriptor().clone(), !states.is_repeat(), state)))
+            Poll::Ready(next.map(|state| {
+                let is_old =
+                    matches!(state.freshness, Freshness::Stale { since, .. } if since < began);
+                let is_left_out = is_old && !args.json;
+                let is_new =
+                    std::mem::replace(&mut was_left_out, is_left_out) || !states.is_repeat();
+                (states.descriptor().clone(), is_new && !is_left_out, state)
+            }))
         })
     });
 

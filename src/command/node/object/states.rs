@@ -11,25 +11,54 @@ use crate::command::input::{Batch, Records};
 use crate::command::node::error::Error;
 use crate::command::terminal::say;
 
+/// What one state is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unit {
+    /// The whole input, as the user has said.
+    Whole,
+    /// Each line, as the user has said.
+    Line,
+    /// A whole file. If it begins as JSON, it has to be JSON.
+    Document,
+    /// Each line of standard input, of a pipe or of a table, with a warning if they look like one document.
+    Stream,
+}
+
 pub(super) struct States {
     pub(super) records: Records,
-    pub(super) is_whole: bool,
+    pub(super) unit: Unit,
     pub(super) is_raw: bool,
     pub(super) state_max: usize,
 }
 
 impl States {
     /// Passes each state to `offer`.
-    pub(super) fn read(mut self, mut offer: impl FnMut(Bytes)) -> Result<(), Error> {
-        let is_file = self.records.are_files();
-        let (mut has_text, mut ends_blank, mut has_warned) = (false, false, false);
+    pub(super) fn read(mut self, offer: impl FnMut(Bytes)) -> Result<(), Error> {
+        match self.unit {
+            Unit::Whole | Unit::Document => self.read_whole().map(offer),
+            Unit::Line | Unit::Stream => self.read_lines(offer),
+        }
+    }
+
+    fn read_whole(&mut self) -> Result<Bytes, Error> {
+        let first = self.records.next_batch().map_err(Error::Input)?;
+        let first = first.ok_or(Error::StateLost("the input is empty"))?;
+        let text = self.read_rest(&first)?;
+        if self.is_raw {
+            return self.fit(text, &first);
+        }
+        let mut lines = text.trim_ascii_start().split(|byte| *byte == b'\n');
+        if self.unit == Unit::Document && lines.next().is_some_and(opens_json) {
+            last_json(&text, &first)?;
+        }
+        self.fit(text.slice_ref(text.trim_ascii_end()), &first)
+    }
+
+    fn read_lines(&mut self, mut offer: impl FnMut(Bytes)) -> Result<(), Error> {
+        let (is_file, is_told) = (self.records.are_files(), self.unit == Unit::Line);
+        let (mut has_text, mut ends_blank, mut has_warned) = (false, false, is_told);
         let mut document = Document::default();
         while let Some(batch) = self.records.next_batch().map_err(Error::Input)? {
-            if self.is_whole {
-                let text = self.read_rest(&batch)?;
-                let state = if self.is_raw { &text } else { text.trim_ascii_end() };
-                return self.fit(text.slice_ref(state), &batch).map(offer);
-            }
             document.add(&batch, is_file);
             for (line, _) in batch.lines() {
                 if self.is_raw {
@@ -38,8 +67,9 @@ impl States {
                 }
                 ends_blank = line.trim_ascii().is_empty();
                 let is_first = !ends_blank && !std::mem::replace(&mut has_text, true);
-                if is_first && is_file && opens_json(&line) {
-                    return self.read_json(&batch).map(offer);
+                if is_first && is_file && !is_told && opens_json(&line) {
+                    let text = self.read_rest(&batch)?;
+                    return self.fit(text.slice_ref(last_json(&text, &batch)?), &batch).map(offer);
                 }
                 // A comment may stand before the JSON.
                 let may_open = is_first || matches!(line.trim_ascii(), b"{" | b"[");
@@ -55,9 +85,6 @@ impl States {
                 }
             }
         }
-        if self.is_whole {
-            return Err(Error::StateLost("the input is empty"));
-        }
         if document.has_several_lines() && !has_warned && !self.records.is_table() {
             warn("only the last line stays as the state: give --whole to offer all lines as one");
         }
@@ -65,16 +92,6 @@ impl States {
             warn("the last line is empty, and so is the state");
         }
         Ok(())
-    }
-
-    /// Returns the last JSON value of the input.
-    fn read_json(&mut self, first: &Batch) -> Result<Bytes, Error> {
-        let text = self.read_rest(first)?;
-        let mut values = serde_json::Deserializer::from_slice(&text).into_iter::<&RawValue>();
-        match values.try_fold("", |_, value| value.map(RawValue::get)) {
-            Ok(last) => self.fit(text.slice_ref(last.as_bytes()), first),
-            Err(error) => Err(invalid(first, format!("begins as JSON, but is none: {error}"))),
-        }
     }
 
     fn read_rest(&mut self, first: &Batch) -> Result<Bytes, Error> {
@@ -122,6 +139,15 @@ impl Document {
     fn has_several_lines(&self) -> bool {
         self.lines > 1 && self.has_plain_text && !self.is_stream
     }
+}
+
+/// Returns the last JSON value of a text that begins as JSON.
+fn last_json<'a>(text: &'a [u8], of: &Batch) -> Result<&'a [u8], Error> {
+    let mut values = serde_json::Deserializer::from_slice(text).into_iter::<&RawValue>();
+    let last = values.try_fold("", |_, value| value.map(RawValue::get));
+    last.map(str::as_bytes).map_err(|error| {
+        invalid(of, format!("begins as JSON, but is none: {error}; --whole offers it as text"))
+    })
 }
 
 /// Whether a line is the beginning of an object or array, and not its end.

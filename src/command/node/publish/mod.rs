@@ -66,7 +66,7 @@ pub(crate) struct Args {
     fields: FieldArgs,
 
     /// Decode nothing: send the bytes between the line feeds as they are
-    #[arg(long)]
+    #[arg(long, conflicts_with = "encoding")]
     raw: bool,
 
     /// Give up when no subscriber comes or handles a line for this time, as 5, 200ms or 2m

@@ -32,7 +32,7 @@ pub(super) struct RequestArgs {
     whole: bool,
 
     /// Decode nothing: send the bytes between the line feeds as they are
-    #[arg(long)]
+    #[arg(long, conflicts_with = "encoding")]
     raw: bool,
 }
 
