@@ -10,6 +10,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// The names that options give to the values which a sign can only make wrong, or which may have one.
 pub(super) const QUANTITIES: [&str; 4] = ["N", "PORT", "SIZE", "TIME"];
 
+const TIME_FORM: &str = "give a time, in seconds or with units, such as 5, 0.5s, 200ms or 1h30m";
+
 /// The units of sizes, each with its power of two.
 const SIZE_UNITS: [(&str, u32); 3] = [("GiB", 30), ("MiB", 20), ("KiB", 10)];
 
@@ -62,28 +64,22 @@ fn size_text(bytes: u64) -> String {
     unit.map_or_else(|| bytes.to_string(), |(unit, shift)| format!("{}{unit}", bytes >> shift))
 }
 
-/// Parses `5`, `0.5s`, `200ms`, `2m` or `1h` as seconds. The result may be negative.
-fn seconds(text: &str) -> Option<f64> {
-    // `inf` has letters, and no unit.
-    if let Ok(seconds) = text.parse() {
-        return Some(seconds);
+/// Parses `5` as seconds, or a time with units such as `0.5s`, `200ms`, `1h30m` or `1d`.
+fn duration(text: &str) -> Result<Duration, &'static str> {
+    if text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M") {
+        return Err("give a time with m for minutes, or with months: M can mean both");
     }
-    let number = text.trim_end_matches(char::is_alphabetic);
-    let unit = match &text[number.len()..] {
-        "ms" => 0.001,
-        "s" => 1.0,
-        "m" | "min" => 60.0,
-        "h" => 3600.0,
-        _ => return None,
+    let parsed = match text.trim().parse() {
+        Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
+        Err(_) if text.starts_with('.') => humantime::parse_duration(&format!("0{text}")).ok(),
+        Err(_) => humantime::parse_duration(&text.to_lowercase()).ok(),
     };
-    Some(number.parse::<f64>().ok()? * unit)
+    parsed.ok_or(TIME_FORM)
 }
 
 /// Parses a time above 0.
 pub(super) fn time(text: &str) -> Result<Duration, &'static str> {
-    let time = seconds(text).and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    time.filter(|time| !time.is_zero())
-        .ok_or("give a time above 0, in seconds or with a unit, such as 5, 0.5s, 200ms or 2m")
+    Some(duration(text)?).filter(|time| !time.is_zero()).ok_or("give a time above 0")
 }
 
 /// Returns the parser of a time from `min` to `max`.
@@ -91,8 +87,8 @@ pub(super) fn time_within(
     min: Duration,
     max: Duration,
 ) -> impl Fn(&str) -> Result<Duration, String> + Clone {
-    move |text| match time(text) {
-        Ok(time) if (min..=max).contains(&time) => Ok(time),
+    move |text| match duration(text)? {
+        time if (min..=max).contains(&time) => Ok(time),
         _ => Err(format!("give a time from {min:?} to {max:?}, such as 5, 1500ms or 2m")),
     }
 }
@@ -102,10 +98,13 @@ pub(super) fn time_within(
 pub(super) struct TimeOrNone(pub(super) Option<Duration>);
 
 pub(super) fn time_or_none(text: &str) -> Result<TimeOrNone, &'static str> {
-    match seconds(text) {
-        Some(..0.0) => Ok(TimeOrNone(None)),
-        Some(seconds @ ..=1e9) => Ok(TimeOrNone(Some(Duration::from_secs_f64(seconds)))),
-        _ => Err("give a time, in seconds or with a unit, such as 5, 0.5s, 200ms or 2m"),
+    match text.strip_prefix('-') {
+        Some("inf") => Ok(TimeOrNone(None)),
+        Some(rest) => Ok(TimeOrNone(Some(duration(rest)?).filter(Duration::is_zero))),
+        None => match duration(text)? {
+            time if time.as_secs() <= 1_000_000_000 => Ok(TimeOrNone(Some(time))),
+            _ => Err("give a time of 30 years at most, or -1"),
+        },
     }
 }
 
@@ -114,10 +113,8 @@ pub(super) fn point_in_time(text: &str, now: SystemTime) -> Result<SystemTime, &
     const FORM: &str = "give a time such as 2026-12-31T09:15:00Z, \"2026-12-31 10:15+01:00\" or 2026-12-31, \
                         or a duration such as 15m, 2h or 7d";
     // A bare number could be meant as a year, or as seconds since 1970.
-    let ago = text
-        .ends_with(char::is_alphabetic)
-        .then(|| time(text).ok().or_else(|| humantime::parse_duration(text).ok()));
-    match ago.flatten() {
+    let ago = duration(text).ok().filter(|_| text.ends_with(char::is_alphabetic));
+    match ago {
         Some(ago) => Ok(now.checked_sub(ago).unwrap_or(UNIX_EPOCH)),
         None => date_and_time(&text.to_ascii_uppercase()).ok_or(FORM),
     }
@@ -172,10 +169,11 @@ mod tests {
 
     #[test]
     fn a_time_without_a_unit_is_in_seconds() {
-        let texts = ["5", ".5s", "250ms", "2m", "2min", "1h", "1e-3"];
-        let times = [5000, 500, 250, 120_000, 120_000, 3_600_000, 1].map(Duration::from_millis);
+        let texts = ["5", ".5s", "250ms", "2m", "2min", "1H", "1e-3", "1h30m", "1h 30m", "1d", "1.5h"];
+        let times = [5000, 500, 250, 120_000, 120_000, 3_600_000, 1, 5_400_000, 5_400_000, 86_400_000, 5_400_000].map(Duration::from_millis);
         assert_eq!(texts.map(time), times.map(Ok));
         assert_eq!(texts.map(|text| time_or_none(text).unwrap().0), times.map(Some));
+        assert!(time("15M").unwrap_err().contains("M can mean both"));
     }
 
     #[test]
