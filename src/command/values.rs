@@ -7,6 +7,10 @@ use std::ops::{Bound, RangeBounds};
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use jiff::Timestamp;
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::{Offset, TimeZone};
+
 /// The names that options give to the values which a sign can only make wrong, or which may have one.
 pub(super) const QUANTITIES: [&str; 4] = ["N", "PORT", "SIZE", "TIME"];
 
@@ -34,20 +38,13 @@ pub(super) fn number<T: FromStr + PartialOrd + Display>(
     }
 }
 
-/// Parses bytes: `4096`, `512K` or `16MiB`. Each unit is a power of two, however it is spelled.
+/// Parses bytes: `4096`, `512K`, `1.5G` or `16MiB`. Each unit is a power of two, however it is spelled.
 pub(super) fn size<T: TryFrom<u64>>(text: &str) -> Result<T, &'static str> {
-    const FORM: &str = "give a size in whole bytes, KiB, MiB or GiB, such as 4096, 512K or 16MiB";
-    let number = text.trim_end_matches(char::is_alphabetic);
-    let shift = match text[number.len()..].to_ascii_lowercase().as_str() {
-        "" | "b" => 0,
-        "k" | "kb" | "kib" => 10,
-        "m" | "mb" | "mib" => 20,
-        "g" | "gb" | "gib" => 30,
-        _ => return Err(FORM),
-    };
-    let bytes = number.parse::<u128>().map_err(|_| FORM)?.saturating_mul(1 << shift);
-    let bytes = u64::try_from(bytes).ok().and_then(|bytes| T::try_from(bytes).ok());
-    bytes.ok_or("give a smaller size")
+    match parse_size::Config::new().with_binary().parse_size(text) {
+        Ok(bytes) => T::try_from(bytes).or(Err("give a smaller size")),
+        Err(parse_size::Error::PosOverflow) => Err("give a smaller size"),
+        Err(_) => Err("give a size in bytes, KiB, MiB or GiB, such as 4096, 512K or 16MiB"),
+    }
 }
 
 /// Returns the parser of a size from `min` to `max` bytes.
@@ -108,37 +105,53 @@ pub(super) fn time_or_none(text: &str) -> Result<TimeOrNone, &'static str> {
     }
 }
 
-/// Parses a point in time: RFC 3339, or a time that is counted back from `now`. A point without a zone is in UTC.
-pub(super) fn point_in_time(text: &str, now: SystemTime) -> Result<SystemTime, &'static str> {
-    const FORM: &str = "give a time such as 2026-12-31T09:15:00Z, \"2026-12-31 10:15+01:00\" or 2026-12-31, \
+/// Parses a point in time: a date with a time of day and a zone, or a duration that is counted back from `now`.
+///
+/// A time without a zone could be meant in UTC or in the `local` zone, so these two have to agree.
+pub(super) fn point_in_time(
+    text: &str,
+    now: SystemTime,
+    local: &TimeZone,
+) -> Result<SystemTime, &'static str> {
+    const FORM: &str = "give a time such as 2026-12-31T09:15:00Z or \"2026-12-31 10:15 +0100\", \
                         or a duration such as 15m, 2h or 7d";
-    // A bare number could be meant as a year, or as seconds since 1970.
-    let ago = duration(text).ok().filter(|_| text.ends_with(char::is_alphabetic));
-    match ago {
-        Some(ago) => Ok(now.checked_sub(ago).unwrap_or(UNIX_EPOCH)),
-        None => date_and_time(&text.to_ascii_uppercase()).ok_or(FORM),
+    let text = text.trim();
+    // A bare number could be meant as a year, as a date, or as seconds since 1970.
+    if text.parse::<f64>().is_ok() {
+        return Err(FORM);
     }
+    if !text.contains(['-', ':']) {
+        let ago = duration(text).map_err(|why| if why == TIME_FORM { FORM } else { why })?;
+        return Ok(now.checked_sub(ago).unwrap_or(UNIX_EPOCH));
+    }
+
+    let text = in_iso_form(text);
+    let pieces =
+        Pieces::parse(&text).ok().filter(|it| it.time_zone_annotation().is_none()).ok_or(FORM)?;
+    let civil = pieces.date().to_datetime(pieces.time().unwrap_or_default());
+    let offset = pieces.to_numeric_offset();
+    // Only the last days of the year 9999 have no timestamp.
+    let instant = offset.unwrap_or(Offset::UTC).to_timestamp(civil).unwrap_or(Timestamp::MAX);
+    if offset.is_none() && local.to_offset(instant) != Offset::UTC {
+        return Err(
+            "give a time with its zone, since the local one is not UTC: add Z, or an offset such as +0100",
+        );
+    }
+    instant.try_into().or(Err(FORM))
 }
 
-/// Parses RFC 3339 with a `T` or a space. The seconds may be left out, or the whole time of the day.
-fn date_and_time(text: &str) -> Option<SystemTime> {
-    let (date, rest) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));
-    let (clock, zone) = rest.split_at(rest.find(['Z', '+', '-']).unwrap_or(rest.len()));
-    let clock = clock.trim_end();
-    let seconds = if clock.len() == "00:00".len() { ":00" } else { "" };
-    let utc = humantime::parse_rfc3339(&format!("{date}T{clock}{seconds}Z")).ok()?;
-    if matches!(zone, "" | "Z") {
-        return Some(utc);
-    }
-
-    let (sign, offset) = zone.split_at(1);
-    let offset = humantime::parse_rfc3339(&format!("1970-01-01T{offset}:00Z")).ok()?;
-    let offset = offset.duration_since(UNIX_EPOCH).ok()?;
-    match sign {
-        "+" => utc.checked_sub(offset),
-        "-" => utc.checked_add(offset),
-        _ => None,
-    }
+/// Rewrites what people type and paste as ISO 8601: spaces, an hour of one digit, the name UTC, a zone behind a date.
+fn in_iso_form(text: &str) -> String {
+    let text =
+        text.to_ascii_uppercase().replace("+0000 UTC", "Z").replace("UTC", "Z").replace("GMT", "Z");
+    let (date, rest) = text.split_at(text.find(['T', ' ', 'Z']).unwrap_or(text.len()));
+    let rest = rest.trim_start_matches(['T', ' ']).replace(' ', "");
+    let padding = match rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()) {
+        0 => "00:00",
+        1 => "0",
+        _ => "",
+    };
+    format!("{date}T{padding}{rest}")
 }
 
 /// Checks that an address is a host and a port. The node looks the host up.
@@ -155,12 +168,14 @@ pub(super) fn address(text: &str) -> Result<String, &'static str> {
 mod tests {
     use std::time::{Duration, UNIX_EPOCH};
 
+    use jiff::tz::{TimeZone, offset};
+
     use super::{number, point_in_time, size, size_within, time, time_or_none};
 
     #[test]
     fn each_unit_of_a_size_is_a_power_of_two() {
-        let texts = ["0", "+7", "7b", "2K", "2kb", "1MiB", "3G"];
-        assert_eq!(texts.map(size), [0, 7, 7, 2048, 2048, 1 << 20, 3_u64 << 30].map(Ok));
+        let texts = ["0", "1.5K", "7b", "2K", "2kb", "1MiB", "3G"];
+        assert_eq!(texts.map(size), [0, 1536, 7, 2048, 2048, 1 << 20, 3_u64 << 30].map(Ok));
         assert_eq!(size::<u32>("4G"), Err("give a smaller size"));
         assert_eq!(size::<u64>("17179869184G"), Err("give a smaller size"));
         let refusal = size_within(1000, 1 << 30)("2G").unwrap_err();
@@ -169,8 +184,13 @@ mod tests {
 
     #[test]
     fn a_time_without_a_unit_is_in_seconds() {
-        let texts = ["5", ".5s", "250ms", "2m", "2min", "1H", "1e-3", "1h30m", "1h 30m", "1d", "1.5h"];
-        let times = [5000, 500, 250, 120_000, 120_000, 3_600_000, 1, 5_400_000, 5_400_000, 86_400_000, 5_400_000].map(Duration::from_millis);
+        let texts =
+            ["5", ".5s", "250ms", "2m", "2min", "1H", "1e-3", "1h30m", "1h 30m", "1d", "1.5h"];
+        let times = [
+            5000, 500, 250, 120_000, 120_000, 3_600_000, 1, 5_400_000, 5_400_000, 86_400_000,
+            5_400_000,
+        ]
+        .map(Duration::from_millis);
         assert_eq!(texts.map(time), times.map(Ok));
         assert_eq!(texts.map(|text| time_or_none(text).unwrap().0), times.map(Some));
         assert!(time("15M").unwrap_err().contains("M can mean both"));
@@ -196,6 +216,12 @@ mod tests {
             ("1970-01-02", day),
             ("1970-01-02T05:30:00+05:30", day),
             ("1970-01-01 23:00 -01:00", day),
+            ("1970-01-02 1:00 +0100", day),
+            ("1970-01-02 01:00:00+01", day),
+            ("1970-01-02 0:00 UTC", day),
+            ("1970-01-02 00:00:00 +0000 UTC", day),
+            ("1970-01-02T00:00:01,5+00:00", day + 1500),
+            (" 1970-01-02Z ", day),
             ("15m", 9 * day - 900_000),
             ("0.5s", 9 * day - 500),
             ("0s", 9 * day),
@@ -203,14 +229,37 @@ mod tests {
             ("1h30m", 9 * day - 5_400_000),
         ] {
             let expected = UNIX_EPOCH + Duration::from_millis(millis);
-            assert_eq!(point_in_time(text, now), Ok(expected), "{text}");
+            assert_eq!(point_in_time(text, now, &TimeZone::UTC), Ok(expected), "{text}");
         }
         let dates =
             ["1970-02-30", "1970-01-02T25:00", "1970-01-02T01:00+1", "1970-01-02T01:00Z01:00"];
-        for text in ["", "15", "-5m", "10:31", "inf", "é", "1970-01-02Té"].into_iter().chain(dates)
+        for text in [
+            "",
+            "15",
+            "-5m",
+            "10:31",
+            "inf",
+            "15M",
+            "19700102",
+            "1970-01-02 01:00 CET",
+            "1970-01-02 01:00 UTC+1",
+            "é",
+            "1970-01-02Té",
+        ]
+        .into_iter()
+        .chain(dates)
         {
-            assert!(point_in_time(text, now).is_err(), "{text}");
+            assert!(point_in_time(text, now, &TimeZone::UTC).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn a_time_needs_its_zone_where_the_local_one_is_not_utc() {
+        let in_tokyo = |text| point_in_time(text, UNIX_EPOCH, &TimeZone::fixed(offset(9)));
+        for text in ["1970-01-01 09:00", "1970-01-01"] {
+            assert!(in_tokyo(text).unwrap_err().contains("add Z"));
+        }
+        assert_eq!(in_tokyo("1970-01-01 09:00 +0900"), Ok(UNIX_EPOCH));
     }
 
     #[test]

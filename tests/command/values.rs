@@ -47,7 +47,7 @@ fn each_option_answers_a_bad_value_with_what_to_give() {
             let (bad, advice): (&[&str], _) = match kind.as_str() {
                 "N" => (&["", "x", "-1", "1.5", "1K", &huge], "number"),
                 "PORT" => (&["", "x", "-1", "65536"], "a whole number from 0 to 65535"),
-                "SIZE" => (&["", "x", "-1", "-1K", "1.5M", "7Q", "K", &huge], "size"),
+                "SIZE" => (&["", "x", "-1", "-1K", "1,5M", "7Q", "K", &huge], "size"),
                 "TIME" => (&["", "x", "nan", "inf", "5x", "-5x", "s", &huge], "a time"),
                 "ADDRESS" => {
                     (&["", "x", ":1", "127.0.0.1", "127.0.0.1:65536"], "a host and a port")

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::value_parser;
+use jiff::tz::TimeZone;
 use mainspring::Seq;
 use mainspring::journal::{self, Codec, Entry, Json, Postcard, Raw, Reader, Record, Schema};
 use serde_json::value::RawValue;
@@ -60,7 +61,7 @@ pub(super) struct Args {
 fn when(text: &str) -> Result<SystemTime, &'static str> {
     // Only these times can be stored, and printed.
     let last = UNIX_EPOCH + Duration::from_nanos(u64::MAX);
-    Ok(point_in_time(text, SystemTime::now())?.clamp(UNIX_EPOCH, last))
+    Ok(point_in_time(text, SystemTime::now(), &TimeZone::system())?.clamp(UNIX_EPOCH, last))
 }
 
 const AFTER_HELP: &str = "\
@@ -68,12 +69,12 @@ Examples:
   mainspring journal cat events
   mainspring journal cat events --after 1000 --follow
   mainspring journal cat book --decode --last 10
-  mainspring journal cat book --decode --since '2026-12-31 10:30' --until '2026-12-31 10:31'
+  mainspring journal cat book --decode --since '2026-12-31 9:30 +0100' --until '2026-12-31 8:31 UTC'
   mainspring journal cat book --decode --since 15m --json | jq 'select(.value.Order)'
 
-WHEN is a time in RFC 3339, with a space or a T, or a duration before now, such as 15m, 2h or 7d.
-A time without a zone is in UTC, as the printed times are; '2026-12-31 10:30+01:00' has a zone. A time
-is one instant: a date alone means the beginning of that day, also for --until.
+WHEN is a date with a time of day, or a duration before now, such as 15m, 1h30m or 7d. It needs a zone,
+such as Z, UTC or +0100, unless the local zone is UTC. The printed times are in UTC. A time is one
+instant: a date alone means the beginning of that day, also for --until.
 
 With --json, an object has `seq`, `time`, and one of `value` (JSON), `text`, `base64`, `tick` and
 `gap`. A message that --decode cannot decode is printed as without it, with one note for each cause.
