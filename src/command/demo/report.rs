@@ -5,10 +5,10 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use comfy_table::{LineStyle, Table, presets};
+use indicatif::HumanCount;
 use serde_json::{Value, json};
 
 use super::check::{Verdict, Violation};
-use crate::command::digits::group_digits;
 use crate::command::json::print_line;
 
 const ALL_HELD: &str = "
@@ -53,8 +53,8 @@ fn text(verdict: &Verdict, elapsed: Duration) -> String {
     }
     let Verdict { messages, senders, receivers, .. } = verdict;
     let (seconds, messages) = (elapsed.as_secs_f64(), *messages);
-    let rate = group_digits((messages as f64 / seconds.max(1e-9)) as u64);
-    let messages = group_digits(messages);
+    let rate = HumanCount((messages as f64 / seconds.max(1e-9)) as u64);
+    let messages = HumanCount(messages);
     let mut text = format!(
         "{messages} messages of {senders} authors to {receivers} readers in {seconds:.1} s, \
          {rate} messages/s\n\n{}",

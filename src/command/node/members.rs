@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use clap::ArgAction;
+use indicatif::HumanCount;
 use mainspring::Engine;
 use mainspring::node::{Node, NodeId, NodeStats, PoolStats, SubscriberStats, TopicStats};
 use serde_json::{Value, json};
@@ -13,7 +14,6 @@ use super::connection::{Connection, ConnectionArgs};
 use super::early_end::{FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use super::silence::is_connected;
-use crate::command::digits::group_digits;
 use crate::command::json::print_line;
 use crate::command::terminal::{Table, say};
 
@@ -224,7 +224,7 @@ fn pool_table(stats: &[NodeStats]) -> Table {
                 )
             });
             let workers = Vec::from_iter(workers).join(", ");
-            let waiting = group_digits(pool.waiting);
+            let waiting = HumanCount(pool.waiting).to_string();
             let oldest = format!("{:.1} s", pool.oldest.as_secs_f64());
             table.add_row([&topic.name, node.id.name(), &pool.name, &waiting, &oldest, &workers]);
         }
@@ -260,10 +260,11 @@ fn tables(stats: &[NodeStats], me: &NodeId, sent: &mut Sent, passed: Duration) -
                 let names = [node.id.name(), &topic.name, to.node.name()].map(str::to_owned);
                 let before = sent.insert(names.clone().into(), to.sent).unwrap_or(to.sent);
                 let rate = to.sent.saturating_sub(before) as f64 / passed.as_secs_f64();
-                let rate = if is_first { "-".to_owned() } else { group_digits(rate as u64) };
+                let rate =
+                    if is_first { "-".to_owned() } else { HumanCount(rate as u64).to_string() };
                 let [from, topic, to_name] = names;
-                let behind = group_digits(behind(to));
-                links.add_row([topic, from, to_name, group_digits(to.sent), rate, behind]);
+                let [sent, behind] = [to.sent, behind(to)].map(|it| HumanCount(it).to_string());
+                links.add_row([topic, from, to_name, sent, rate, behind]);
             }
         }
     }

@@ -1,10 +1,10 @@
 //! The result of the check: for each promise, how much was checked and what broke it first.
 
+use indicatif::HumanCount;
 use mainspring::Seq;
 
 use super::density::InsertError;
 use super::sender_order::OrderError;
-use crate::command::digits::group_digits;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Promise {
@@ -135,14 +135,14 @@ impl Findings {
         let Self { checked, violations, clocks, memberships } = self;
         let mut violations = violations.into_iter();
         let promises = Promise::ALL.map(|promise| {
-            let count = group_digits(checked[promise as usize]);
+            let count = HumanCount(checked[promise as usize]);
             let checked = match promise {
-                Promise::Dense => format!("{} numbers, each once", group_digits(messages)),
+                Promise::Dense => format!("{} numbers, each once", HumanCount(messages)),
                 Promise::PerHandle => format!("{count} messages, over all targets of a handle"),
                 Promise::Causal => format!("{count} messages after what caused them"),
                 Promise::Increasing => format!("{count} messages and clocks"),
                 Promise::ClockSafety => {
-                    let [clocks, memberships] = [clocks, memberships].map(group_digits);
+                    let [clocks, memberships] = [clocks, memberships].map(HumanCount);
                     format!("{clocks} clocks, {memberships} memberships")
                 }
             };

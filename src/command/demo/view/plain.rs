@@ -3,12 +3,12 @@
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
+use indicatif::HumanCount;
 use serde_json::{Value, json};
 
 use super::sampler::{Sample, Sampler};
 use crate::command::demo::error::Error;
 use crate::command::demo::stop::{Signals, StopFlag};
-use crate::command::digits::group_digits;
 use crate::command::json::print_line;
 use crate::command::pipe::wait_while_read;
 
@@ -56,8 +56,8 @@ fn line(sample: &Sample) -> String {
     let mut line = format!(
         "{:5.1} s  clock {}, {} messages/s, {messages_per_pass:.1} a pass",
         elapsed.as_secs_f64(),
-        group_digits(*clock),
-        group_digits(sample.messages_per_second as u64),
+        HumanCount(*clock),
+        HumanCount(sample.messages_per_second as u64),
     );
     let lags = receivers.iter().filter_map(|row| Some((row.figures?.lag, row.name)));
     if let Some((lag @ 1.., name)) = lags.max() {

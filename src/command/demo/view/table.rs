@@ -3,6 +3,7 @@
 //! It needs 80 columns and 24 lines. A larger terminal gets empty lines between the parts, and taller curves. A
 //! narrower one loses whole columns and figures, from the right: a number without some of its digits is a wrong number.
 
+use indicatif::HumanCount;
 use ratatui::Frame;
 use ratatui::layout::{Alignment, Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
@@ -10,7 +11,6 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Paragraph, Row, Sparkline, Table};
 
 use super::sampler::{ReceiverFigures, ReceiverRow, Sample, SenderRow};
-use crate::command::digits::group_digits;
 
 const LEGEND: &str =
     "Watch `slow`: its clock trails the others, and only its own senders wait (◀).";
@@ -56,7 +56,7 @@ pub(super) fn draw_table(sample: &Sample, frame: &mut Frame<'_>) {
 fn title(sample: &Sample, width: u16) -> Line<'static> {
     let passes = rounded(sample.passes_per_second);
     let parts = [
-        Span::styled(format!("  clock {}", group_digits(sample.clock)), BOLD),
+        Span::styled(format!("  clock {}", HumanCount(sample.clock)), BOLD),
         Span::raw(format!("  {} messages/s", rounded(sample.messages_per_second))),
         Span::raw(format!("  {:.1} s left", sample.left.as_secs_f64())),
         Span::styled("  q ends", DIM),
@@ -82,7 +82,7 @@ fn draw_curves(sample: &Sample, frame: &mut Frame<'_>, area: Rect) {
         Constraint::Fill(1),
     ])
     .areas(area);
-    let lag = format!("lag {} ", group_digits(sample.lags.last().copied().unwrap_or_default()));
+    let lag = format!("lag {} ", HumanCount(sample.lags.last().copied().unwrap_or_default()));
     let curves = [
         ("messages/s ".to_owned(), Alignment::Left, rate_name, &sample.rates, rates, RATE),
         (lag, Alignment::Right, lag_name, &sample.lags, lags, LAG),
@@ -128,7 +128,8 @@ fn cells<const N: usize>(
     figures: &[u64],
     rest: [Line<'static>; N],
 ) -> Vec<Line<'static>> {
-    let figures = figures.iter().map(|&figure| Line::from(group_digits(figure)).right_aligned());
+    let figures =
+        figures.iter().map(|&figure| Line::from(HumanCount(figure).to_string()).right_aligned());
     [Line::from(name)].into_iter().chain(figures).chain(rest).collect()
 }
 
@@ -171,7 +172,7 @@ fn bar(lag: u64) -> String {
 }
 
 fn rounded(rate: f64) -> String {
-    group_digits(rate.round() as u64)
+    HumanCount(rate.round() as u64).to_string()
 }
 
 #[cfg(test)]

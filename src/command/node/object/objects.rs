@@ -2,11 +2,11 @@
 
 use std::io::{self, Write};
 
+use indicatif::HumanCount;
 use mainspring::object::{ExchangeSnapshot, HomeOffer};
 use serde_json::{Value, json};
 
 use super::{ExchangeArgs, Place};
-use crate::command::digits::group_digits;
 use crate::command::json::print_line;
 use crate::command::node::error::Error;
 use crate::command::terminal::{Table, printable};
@@ -108,7 +108,7 @@ fn tables(snapshot: &ExchangeSnapshot) -> String {
                     state.stale.map_or_else(|| "live".to_owned(), |it| format!("stale: {it}"));
                 [
                     format!("{:.1} s", state.age.as_secs_f64()),
-                    group_digits(state.size as u64),
+                    HumanCount(state.size as u64).to_string(),
                     freshness,
                 ]
             },
@@ -118,7 +118,7 @@ fn tables(snapshot: &ExchangeSnapshot) -> String {
     }
     let mut tags = Table::new(&["tag", "objects", "exposers", "observers"], 0..0);
     for tag in &snapshot.tags {
-        let objects = group_digits(tag.objects as u64);
+        let objects = HumanCount(tag.objects as u64).to_string();
         tags.add_row([
             tag.descriptor.to_string(),
             objects,

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use indicatif::ProgressBar;
+use indicatif::{HumanCount, ProgressBar};
 use mainspring::node::{Topic, Undeliverable, Unreached};
 use mainspring::{Reason, TrySendError};
 use tokio::time::timeout;
@@ -16,7 +16,6 @@ use super::deadline::{Deadline, Standing};
 use super::distributor::Distributor;
 use super::input::Input;
 use super::undelivered::List;
-use crate::command::digits::group_digits;
 use crate::command::input::Batch;
 use crate::command::node::connection::{Connection, MEMBERS_TIMEOUT, MESSAGE_MAX, PATIENCE};
 use crate::command::node::error::Error;
@@ -98,8 +97,8 @@ impl Sending<'_> {
             if self.undelivered.has_failed() {
                 return Err(Stop::Ended);
             }
-            let rate = group_digits((lines as f64 / began.elapsed().as_secs_f64()) as u64);
-            self.bar.set_message(format!("{} lines, {rate} a second", group_digits(lines)));
+            let rate = HumanCount((lines as f64 / began.elapsed().as_secs_f64()) as u64);
+            self.bar.set_message(format!("{} lines, {rate} a second", HumanCount(lines)));
         }
         // The list has each undelivered line.
         self.in_time(self.topic.flush()).await?.ok();
