@@ -4,8 +4,9 @@
 
 use std::io::{self, Write};
 
-use base64::Engine as _;
+use base64::display::Base64Display;
 use base64::prelude::BASE64_STANDARD;
+use serde::Serialize;
 use serde_json::Value;
 
 use super::terminal::Escapes;
@@ -17,52 +18,33 @@ pub(crate) fn print_line(value: &Value) -> io::Result<()> {
 
 /// Writes a line as the field `text`. A JSON string holds only UTF-8: another line is the field `base64`.
 pub(crate) fn write_text(line: &[u8], put: &mut impl FnMut(&[u8])) {
-    if let Ok(text) = str::from_utf8(line) {
-        put(b"\"text\":\"");
-        escape(text, put);
-    } else {
-        put(b"\"base64\":\"");
-        write_base64(line, put);
+    match str::from_utf8(line) {
+        Ok(text) => write_field(b"\"text\":", text, put),
+        Err(_) => write_base64(b"\"base64\":", line, put),
     }
-    put(b"\"");
 }
 
-/// Escapes `text` for a JSON string.
-pub(crate) fn escape(text: &str, put: &mut impl FnMut(&[u8])) {
-    let bytes = text.as_bytes();
-    let mut start = 0;
-    for (at, &byte) in bytes.iter().enumerate() {
-        if byte >= b' ' && byte != b'"' && byte != b'\\' {
-            continue;
-        }
-        put(&bytes[start..at]);
-        start = at + 1;
-        match byte {
-            b'"' => put(b"\\\""),
-            b'\\' => put(b"\\\\"),
-            b'\t' => put(b"\\t"),
-            b'\n' => put(b"\\n"),
-            b'\r' => put(b"\\r"),
-            _ => {
-                let mut code = *b"\\u0000";
-                // The slice has exactly the length of what is written, so this cannot fail.
-                write!(&mut code[2..], "{byte:04x}").ok();
-                put(&code);
-            }
-        }
-    }
-    put(&bytes[start..]);
+pub(crate) fn write_base64(key: &[u8], bytes: &[u8], put: &mut impl FnMut(&[u8])) {
+    write_field(key, format_args!("{}", Base64Display::new(bytes, &BASE64_STANDARD)), put);
 }
 
-/// Encodes piece by piece, so that a long line needs no second copy of itself.
-pub(crate) fn write_base64(text: &[u8], put: &mut impl FnMut(&[u8])) {
-    const PIECE: usize = 3 * 256;
-    let mut encoded = [0; 4 * 256];
-    for piece in text.chunks(PIECE) {
-        // Three bytes, or the last one or two, become four: the array fits the longest piece.
-        if let Ok(len) = BASE64_STANDARD.encode_slice(piece, &mut encoded) {
-            put(&encoded[..len]);
-        }
+/// Writes a key, which has its punctuation, and a value.
+pub(crate) fn write_field(key: &[u8], value: impl Serialize, put: &mut impl FnMut(&[u8])) {
+    put(key);
+    serde_json::to_writer(Pieces(put), &value).expect("each piece is taken");
+}
+
+/// Passes on each piece that is written, so that a long line needs no second copy of itself.
+struct Pieces<F>(F);
+
+impl<F: FnMut(&[u8])> Write for Pieces<F> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

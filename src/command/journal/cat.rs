@@ -12,7 +12,7 @@ use mainspring::journal::{self, Codec, Entry, Json, Postcard, Raw, Reader, Recor
 use serde_json::value::RawValue;
 
 use super::{Error, LINES};
-use crate::command::json::{write_base64, write_number, write_text};
+use crate::command::json::{write_base64, write_field, write_text};
 use crate::command::pipe::wait_while_read;
 use crate::command::terminal::{Escapes, say};
 use crate::command::values::{number, point_in_time};
@@ -322,27 +322,22 @@ fn write_json(json: &[u8], line: &mut Vec<u8>) {
 }
 
 fn write_object(entry: &Entry<Vec<u8>>, form: Form, line: &mut Vec<u8>) {
-    line.extend_from_slice(b"{\"seq\":");
-    write_number(entry.seq.get(), &mut |piece| line.extend_from_slice(piece));
-    write_time(entry.time, line);
+    let put = &mut |piece: &[u8]| line.extend_from_slice(piece);
+    let time = humantime::format_rfc3339_nanos(entry.time);
+    write_field(b"{\"seq\":", entry.seq, put);
+    write_field(b",\"time\":", format_args!("{time}"), put);
+    put(b",");
     match &entry.record {
         Record::Message(bytes) if form.is_json(bytes) => {
-            line.extend_from_slice(b"\"value\":");
+            put(b"\"value\":");
             write_json(bytes, line);
         }
         Record::Message(bytes) if matches!(form, Form::Postcard | Form::Binary) => {
-            line.extend_from_slice(b"\"base64\":\"");
-            write_base64(bytes, &mut |piece| line.extend_from_slice(piece));
-            line.push(b'"');
+            write_base64(b"\"base64\":", bytes, put);
         }
-        Record::Message(bytes) => write_text(bytes, &mut |piece| line.extend_from_slice(piece)),
-        Record::Tick => line.extend_from_slice(b"\"tick\":true"),
-        Record::Gap(lost) => line.extend_from_slice(format!("\"gap\":{lost}").as_bytes()),
+        Record::Message(bytes) => write_text(bytes, put),
+        Record::Tick => write_field(b"\"tick\":", true, put),
+        Record::Gap(lost) => write_field(b"\"gap\":", lost, put),
     }
     line.push(b'}');
-}
-
-fn write_time(time: SystemTime, line: &mut Vec<u8>) {
-    let time = humantime::format_rfc3339_nanos(time);
-    write!(line, ",\"time\":\"{time}\",").expect("a journal's times end before the year 9999");
 }

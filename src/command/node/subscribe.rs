@@ -11,7 +11,7 @@ use mainspring::{Engine, Event, Receiver, RecvTimeoutError, Seq};
 use super::connection::ConnectionArgs;
 use super::early_end::{FAREWELL, OnEarlyEnd};
 use super::error::Error;
-use crate::command::json::{escape, write_number, write_text};
+use crate::command::json::{write_field, write_text};
 use crate::command::pipe::wait_while_read;
 use crate::command::route::check_stdout;
 use crate::command::terminal::{Escapes, say};
@@ -126,19 +126,16 @@ fn print(args: &Args, topic: &Topic<Bytes>) -> Result<(), Error> {
             args,
             lines,
             |out, clock, Delivery { node, seq, repeats, message, .. }| {
-                out.extend(b"{\"node\":\"");
-                escape(node.name(), &mut |bytes| out.extend(bytes));
-                out.extend(b"\",\"seq\":");
-                write_number(seq.get(), &mut |bytes| out.extend(bytes));
-                out.extend(b",\"clock\":");
-                write_number(clock.get(), &mut |bytes| out.extend(bytes));
+                let put = &mut |bytes: &[u8]| out.extend(bytes);
+                write_field(b"{\"node\":", node.name(), put);
+                write_field(b",\"seq\":", seq, put);
+                write_field(b",\"clock\":", clock, put);
                 if args.pool.is_some() {
-                    out.extend(b",\"repeats\":");
-                    write_number((*repeats).into(), &mut |bytes| out.extend(bytes));
+                    write_field(b",\"repeats\":", repeats, put);
                 }
-                out.push(b',');
-                write_text(message, &mut |bytes| out.extend(bytes));
-                out.push(b'}');
+                put(b",");
+                write_text(message, put);
+                put(b"}");
             },
         );
     }

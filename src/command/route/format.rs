@@ -11,7 +11,7 @@ use std::os::unix::ffi::OsStrExt;
 use mainspring::Seq;
 
 use crate::command::input::Line;
-use crate::command::json::{escape, write_base64, write_number, write_text};
+use crate::command::json::{write_base64, write_field, write_number, write_text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Format {
@@ -49,18 +49,12 @@ fn write_tsv(seq: Seq, line: &Line<'_>, put: &mut impl FnMut(&[u8])) {
 }
 
 fn write_json(seq: Seq, line: &Line<'_>, put: &mut impl FnMut(&[u8])) {
-    put(b"{\"seq\":");
-    write_number(seq.get(), put);
-    let path = line.source.path.as_os_str();
-    if let Some(name) = path.to_str() {
-        put(b",\"file\":\"");
-        escape(name, put);
-    } else {
-        put(b",\"file_base64\":\"");
-        write_base64(path.as_bytes(), put);
+    write_field(b"{\"seq\":", seq, put);
+    match line.source.path.to_str() {
+        Some(name) => write_field(b",\"file\":", name, put),
+        None => write_base64(b",\"file_base64\":", line.source.path.as_os_str().as_bytes(), put),
     }
-    put(b"\",\"line\":");
-    write_number(line.number, put);
+    write_field(b",\"line\":", line.number, put);
     put(b",");
     write_text(line.text.strip_suffix(b"\r").unwrap_or(line.text), put);
     put(b"}\n");
