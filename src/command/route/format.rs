@@ -11,7 +11,7 @@ use std::os::unix::ffi::OsStrExt;
 use mainspring::Seq;
 
 use crate::command::input::Line;
-use crate::command::json::{write_base64, write_field, write_number, write_text};
+use crate::command::json::{write_base64, write_field, write_text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Format {
@@ -40,9 +40,9 @@ impl Format {
 
 #[inline]
 fn write_tsv(seq: Seq, line: &Line<'_>, put: &mut impl FnMut(&[u8])) {
-    write_number(seq.get(), put);
+    put(itoa::Buffer::new().format(seq.get()).as_bytes());
     put(&line.source.tsv_column);
-    write_number(line.number, put);
+    put(itoa::Buffer::new().format(line.number).as_bytes());
     put(b"\t");
     put(line.text);
     put(b"\n");
