@@ -1,29 +1,25 @@
 //! One run of the program of `serve`: the request is its standard input, and its standard output is the answer.
 //!
-//! One thread writes and reads without blocking, so the program may do both in any order. The program has a process
+//! The request is written while the answer is read, so the program may do both in any order. The program has a process
 //! group of its own. So Ctrl-C lets it finish, and a kill also ends its children.
 
 use std::ffi::{OsStr, OsString};
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
 use std::{env, fmt};
 
 use bytes::Bytes;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Access, access};
-use rustix::io::{Errno, ioctl_fionbio};
 use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::process::{Child, Command};
+use tokio::sync::SetOnce;
+use tokio::time::sleep;
 
 use crate::command::node::connection::MESSAGE_MAX;
-
-/// A silent program is looked at after the first of these times, which doubles up to the second.
-const LOOK_MIN: Duration = Duration::from_micros(100);
-const LOOK_MAX: Duration = Duration::from_millis(50);
 
 pub(super) struct Program {
     pub(super) path: OsString,
@@ -31,8 +27,8 @@ pub(super) struct Program {
     /// The request gets no line feed, and the answer keeps its last one.
     pub(super) is_raw: bool,
     pub(super) timeout: Option<Duration>,
-    /// Ends all runs. Relaxed: it orders no other data.
-    pub(super) is_cancelled: AtomicBool,
+    /// Ends all runs when it is set.
+    pub(super) cancelled: SetOnce<()>,
 }
 
 /// Why a run has no answer.
@@ -44,14 +40,6 @@ pub(super) enum NoAnswer {
     Timeout(Duration),
     Cancelled,
     System(io::Error),
-}
-
-/// The pipes of a running program. Each is none after its end.
-struct Pipes<'a> {
-    input: Option<ChildStdin>,
-    unwritten: &'a [u8],
-    output: Option<ChildStdout>,
-    answer: Vec<u8>,
 }
 
 /// Checks that a path, or a name in `PATH`, is that of a file that may be run. The error says what to change.
@@ -90,97 +78,52 @@ pub(super) fn check_program(name: &OsStr) -> Result<(), String> {
 
 impl Program {
     /// Runs the program to its end, and returns the answer.
-    pub(super) fn answer(&self, request: &[u8]) -> Result<Bytes, NoAnswer> {
+    pub(super) async fn answer(&self, request: &[u8]) -> Result<Bytes, NoAnswer> {
         let line_end: &[u8] = if self.is_raw { b"" } else { b"\n" };
         let mut command = Command::new(&self.path);
         command.args(&self.arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.process_group(0).spawn().map_err(NoAnswer::Start)?;
 
-        let output = self.exchange(&mut child, &[request, line_end].concat());
-        if output.is_err() {
-            // The child is not reaped yet, so no other group can have its id. It may have left the group itself.
-            kill_process_group(Pid::from_child(&child), Signal::KILL).ok();
-            child.kill().ok();
-        }
-        let status = child.wait()?;
-        let output = Bytes::from(output?);
-        if !status.success() {
-            return Err(NoAnswer::Status(status));
+        let (input, limit) = ([request, line_end].concat(), self.timeout.unwrap_or(Duration::MAX));
+        let output = tokio::select! {
+            biased;
+            output = exchange(&mut child, &input) => output,
+            () = sleep(limit) => Err(NoAnswer::Timeout(limit)),
+            _ = self.cancelled.wait() => Err(NoAnswer::Cancelled),
+        };
+        // A child with an id is not reaped yet, so no other group can have that id. It may have left the group itself.
+        if let Some(group) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
+            kill_process_group(group, Signal::KILL).ok();
+            child.kill().await?;
         }
 
+        let output = Bytes::from(output?);
         let len = output.strip_suffix(line_end).map_or(output.len(), <[u8]>::len);
         if len > MESSAGE_MAX { Err(NoAnswer::TooLong) } else { Ok(output.slice(..len)) }
     }
-
-    /// Returns the output, when it has ended and the program has, too.
-    fn exchange(&self, child: &mut Child, input: &[u8]) -> Result<Vec<u8>, NoAnswer> {
-        let began = Instant::now();
-        let mut pipes = Pipes::new(child, input)?;
-        let mut look = LOOK_MIN;
-        while pipes.output.is_some() || child.try_wait()?.is_none() {
-            if self.is_cancelled.load(Ordering::Relaxed) {
-                return Err(NoAnswer::Cancelled);
-            }
-            if let Some(limit) = self.timeout.filter(|limit| began.elapsed() > *limit) {
-                return Err(NoAnswer::Timeout(limit));
-            }
-
-            look = if pipes.wait(look)? { LOOK_MIN } else { LOOK_MAX.min(2 * look) };
-            pipes.write()?;
-            pipes.read()?;
-        }
-        Ok(pipes.answer)
-    }
 }
 
-impl<'a> Pipes<'a> {
-    fn new(child: &mut Child, unwritten: &'a [u8]) -> io::Result<Self> {
-        let input = child.stdin.take().expect("the input is a pipe");
-        let output = child.stdout.take().expect("the output is a pipe");
-        ioctl_fionbio(&input, true)?;
-        ioctl_fionbio(&output, true)?;
-        Ok(Self { input: Some(input), unwritten, output: Some(output), answer: Vec::new() })
-    }
-
-    /// Returns whether a pipe has become ready within the time.
-    fn wait(&self, time: Duration) -> io::Result<bool> {
-        let input = self.input.iter().map(|pipe| PollFd::new(pipe, PollFlags::OUT));
-        let output = self.output.iter().map(|pipe| PollFd::new(pipe, PollFlags::IN));
-        let mut pipes: Vec<_> = input.chain(output).collect();
-        match poll(&mut pipes, Timespec::try_from(time).ok().as_ref()) {
-            Ok(ready) => Ok(ready > 0),
-            Err(Errno::INTR) => Ok(false),
-            Err(error) => Err(error.into()),
+/// Returns the output, when it has ended and the program has succeeded.
+async fn exchange(child: &mut Child, input: &[u8]) -> Result<Vec<u8>, NoAnswer> {
+    /// The longest answer, its line feed, and a byte that shows an excess.
+    const READ_MAX: usize = MESSAGE_MAX + 2;
+    let mut stdin = child.stdin.take().expect("the input is a pipe");
+    let stdout = child.stdout.take().expect("the output is a pipe");
+    let write = async move {
+        // A program need not read its request. Its exit status decides.
+        stdin.write_all(input).await.ok();
+        drop(stdin);
+        std::future::pending().await
+    };
+    let read = async {
+        let mut output = Vec::new();
+        if stdout.take(READ_MAX as u64).read_to_end(&mut output).await? == READ_MAX {
+            return Err(NoAnswer::TooLong);
         }
-    }
-
-    fn write(&mut self) -> io::Result<()> {
-        let Some(input) = &mut self.input else { return Ok(()) };
-        match input.write(self.unwritten) {
-            Ok(written) => self.unwritten = &self.unwritten[written..],
-            // A program need not read its request. Its exit status decides.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => self.unwritten = &[],
-            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-            Err(error) => return Err(error),
-        }
-        if self.unwritten.is_empty() {
-            self.input = None;
-        }
-        Ok(())
-    }
-
-    fn read(&mut self) -> Result<(), NoAnswer> {
-        let Some(output) = &mut self.output else { return Ok(()) };
-        // The longest answer, its line feed, and a byte that shows an excess.
-        let free = MESSAGE_MAX + 2 - self.answer.len();
-        match output.take(free as u64).read_to_end(&mut self.answer) {
-            Ok(read) if read == free => return Err(NoAnswer::TooLong),
-            Ok(_) => self.output = None,
-            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-            Err(error) => return Err(error.into()),
-        }
-        Ok(())
-    }
+        let status = child.wait().await?;
+        if status.success() { Ok(output) } else { Err(NoAnswer::Status(status)) }
+    };
+    tokio::select! { never = write => never, output = read => output }
 }
 
 impl From<io::Error> for NoAnswer {

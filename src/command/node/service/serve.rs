@@ -4,23 +4,24 @@
 
 use std::ffi::OsString;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use mainspring::node::Service;
 use mainspring::{Engine, Receiver, Reply};
+use tokio::runtime::Builder;
+use tokio::sync::SetOnce;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::program::{Program, check_program};
-use crate::command::node::connection::{ConnectionArgs, runtime};
+use crate::command::node::connection::ConnectionArgs;
 use crate::command::node::early_end::{EarlyEnd, FAREWELL, OnEarlyEnd};
 use crate::command::node::error::Error;
 use crate::command::terminal::say;
 use crate::command::values::{number, time};
 
-/// Each run takes a thread and two descriptors.
+/// Each run takes three descriptors.
 const PARALLEL_MAX: usize = 256;
 
 /// Answer the requests of a service, each by a run of a program.
@@ -95,7 +96,7 @@ Exit codes:
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     check_program(&args.exec[0]).map_err(|why| Error::Usage(format!("--exec: {why}")))?;
-    let runtime = runtime()?;
+    let runtime = Builder::new_current_thread().enable_all().build().map_err(Error::System)?;
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::Continue, Vec::new())?;
     let service = connection.node.service(&args.service).map_err(|it| connection.not_opened(it))?;
@@ -127,7 +128,7 @@ impl<'a> Server<'a> {
             arguments: arguments.to_vec(),
             is_raw: args.raw,
             timeout: args.timeout,
-            is_cancelled: AtomicBool::new(false),
+            cancelled: SetOnce::new(),
         });
         Ok(Self { args, inbox, program, runs: JoinSet::new() })
     }
@@ -150,7 +151,7 @@ impl<'a> Server<'a> {
         }
         if timeout(grace, async { tokio::join!(self.answer_all(), drained) }).await.is_err() {
             say(format_args!("warning: requests may be unanswered after {grace:?}"));
-            self.program.is_cancelled.store(true, Ordering::Relaxed);
+            self.program.cancelled.set(()).ok();
             self.runs.join_all().await;
         }
         Ok(())
@@ -164,8 +165,7 @@ impl<'a> Server<'a> {
                 Ok((_, (request, reply))) = self.inbox.recv_async(),
                     if self.runs.len() < self.args.parallel =>
                 {
-                    let program = self.program.clone();
-                    self.runs.spawn_blocking(move || answer(&program, &request, reply));
+                    self.runs.spawn(answer(self.program.clone(), request, reply));
                 }
                 else => return,
             }
@@ -173,12 +173,12 @@ impl<'a> Server<'a> {
     }
 }
 
-fn answer(program: &Program, request: &[u8], reply: Reply<Bytes>) {
+async fn answer(program: Arc<Program>, request: Bytes, reply: Reply<Bytes>) {
     // The asker has given up while the request waited.
     if reply.is_closed() {
         return;
     }
-    match program.answer(request) {
+    match program.answer(&request).await {
         // An asker that has given up meanwhile knows that the request may have run.
         Ok(answer) => drop(reply.send(answer)),
         Err(cause) => {
