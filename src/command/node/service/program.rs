@@ -6,13 +6,11 @@
 use std::ffi::{OsStr, OsString};
 use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use std::{env, fmt};
 
 use bytes::Bytes;
-use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
@@ -44,36 +42,16 @@ pub(super) enum NoAnswer {
 
 /// Checks that a path, or a name in `PATH`, is that of a file that may be run. The error says what to change.
 pub(super) fn check_program(name: &OsStr) -> Result<(), String> {
-    let is_path = name.as_bytes().contains(&b'/');
-    let candidates = match env::var_os("PATH") {
-        _ if is_path => vec![PathBuf::from(name)],
-        Some(all) => env::split_paths(&all).map(|folder| folder.join(name)).collect(),
-        // Without the variable, the system has folders of its own.
-        None => return Ok(()),
-    };
-    let files = Vec::from_iter(candidates.iter().filter(|path| path.is_file()));
-    if files.iter().any(|file| access(*file, Access::EXEC_OK).is_ok()) {
+    // Without the variable, the system has folders of its own.
+    if env::var_os("PATH").is_none() || which::which(name).is_ok() {
         return Ok(());
     }
-    if let Some(file) = files.first() {
-        return Err(format!(
-            "{file:?} may not be run: it needs the permission to execute (chmod +x)"
-        ));
-    }
-
-    let advice = match Path::new(name).metadata() {
-        Err(error) if is_path && error.kind() == ErrorKind::PermissionDenied => {
-            return Err(format!("{name:?} may not be run: {error}"));
-        }
-        Ok(found) if is_path && found.is_dir() => ": that is a folder",
-        Ok(found) if found.is_file() => " in PATH: write ./ before a file of this folder",
-        _ if name.as_bytes().iter().any(u8::is_ascii_whitespace) => {
-            ": give a command line as separate words, without quotes around it, or after `sh -c`"
-        }
-        _ if is_path => "",
-        _ => " in PATH",
+    let advice = if name.as_bytes().iter().any(u8::is_ascii_whitespace) {
+        "give a command line as separate words, without quotes around it, or after `sh -c`"
+    } else {
+        "give a name in PATH, or a path such as ./script, with the permission to execute (chmod +x)"
     };
-    Err(format!("there is no program {name:?}{advice}"))
+    Err(format!("there is no program {name:?} that may be run: {advice}"))
 }
 
 impl Program {
