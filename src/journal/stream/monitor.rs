@@ -1,15 +1,12 @@
 //! Reads a server's settings and its room from its monitoring address.
 
-use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io;
 use std::time::Duration;
 
 use serde_json::Value;
-
-use crate::engine::now;
+use ureq::Agent;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-const ANSWER_BYTES_MAX: usize = 1 << 20;
 
 /// What the monitoring address of a server tells. A client's connection does not show that.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,8 +33,7 @@ impl ServerSettings {
     ///
     /// If the address cannot be reached, or is not that of a server's monitoring.
     pub fn at(address: &str) -> io::Result<Self> {
-        let foreign = || io::Error::other("it is no monitoring address of nats-server");
-        let page = |path| body_of(&get(address, path)?).ok_or_else(foreign);
+        let page = |path| serde_json::from_slice::<Value>(&get(address, path)?).map_err(|_| foreign());
         let mut settings = settings_in(&page("/varz")?).ok_or_else(foreign)?;
         // After a server has turned JetStream off, its first page still has the old figures.
         if page("/jsz")?["disabled"] == true {
@@ -48,33 +44,18 @@ impl ServerSettings {
 }
 
 fn get(address: &str, path: &str) -> io::Result<Vec<u8>> {
-    let mut connected = Err(io::Error::other("its host has no address"));
-    for address in address.to_socket_addrs()? {
-        connected = connected.or_else(|_| TcpStream::connect_timeout(&address, TIMEOUT));
+    // The request takes the route of a client's connection, so no variable chooses a proxy.
+    let config = Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
+    let config = config.timeout_connect(Some(TIMEOUT)).timeout_global(Some(2 * TIMEOUT));
+    let answer = config.build().new_agent().get(format!("http://{address}{path}")).call();
+    match answer.and_then(|mut it| it.body_mut().read_to_vec()) {
+        Err(ureq::Error::Protocol(_)) => Err(foreign()),
+        body => body.map_err(ureq::Error::into_io),
     }
-    let mut socket = connected?;
-    socket.set_read_timeout(Some(TIMEOUT))?;
-    // In HTTP/1.0, an answer has no chunks, and ends with the connection.
-    socket.write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes())?;
-
-    let began = now();
-    let (mut answer, mut buffer) = (Vec::new(), [0; 4096]);
-    while answer.len() < ANSWER_BYTES_MAX && now() - began < TIMEOUT {
-        match socket.read(&mut buffer) {
-            Ok(0) => return Ok(answer),
-            Ok(len) => answer.extend_from_slice(&buffer[..len]),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-            Err(error) => return Err(error),
-        }
-    }
-    Err(io::Error::other("it gives no whole answer"))
 }
 
-fn body_of(answer: &[u8]) -> Option<Value> {
-    let mut headers = [httparse::EMPTY_HEADER; 64];
-    let head = httparse::Response::new(&mut headers).parse(answer).ok()?;
-    let httparse::Status::Complete(head_len) = head else { return None };
-    serde_json::from_slice(&answer[head_len..]).ok()
+fn foreign() -> io::Error {
+    io::Error::other("it is no monitoring address of nats-server")
 }
 
 fn settings_in(page: &Value) -> Option<ServerSettings> {
