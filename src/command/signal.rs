@@ -11,11 +11,14 @@ use std::io::{self, IsTerminal};
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
+
+use super::stderr;
 
 /// For each [`Signal`], whether the command has yet to catch it.
 static IS_UNCAUGHT: LazyLock<[Arc<AtomicBool>; 3]> =
@@ -54,22 +57,17 @@ impl Signal {
     /// Returns a socket that becomes readable at the first signal of this kind.
     pub(crate) fn catch(self) -> io::Result<UnixStream> {
         let (ours, handlers) = UnixStream::pair()?;
-        self.catch_into(handlers, &Arc::default())?;
-        Ok(ours)
-    }
-
-    /// Has the signal write to a socket, and set `seen`. If it finds that set, it ends the process.
-    pub(crate) fn catch_into(self, socket: UnixStream, seen: &Arc<AtomicBool>) -> io::Result<()> {
         let signal = self.number();
         if signal != SIGHUP {
+            let seen = Arc::default();
             // Handlers run in the order of their registration: the first signal finds the flag unset, and sets it.
-            self.end_process_if(seen)?;
-            flag::register(signal, Arc::clone(seen))?;
+            self.end_process_if(&seen)?;
+            flag::register(signal, seen)?;
         }
-        low_level::pipe::register(signal, socket)?;
+        low_level::pipe::register(signal, handlers)?;
         // Relaxed: a handler that still sees the old value acts on a signal that has come during this call.
         IS_UNCAUGHT[self as usize].store(false, Ordering::Relaxed);
-        Ok(())
+        Ok(ours)
     }
 
     fn end_process_if(self, condition: &Arc<AtomicBool>) -> io::Result<()> {
@@ -103,8 +101,15 @@ impl StopSignals {
         caught.collect::<io::Result<_>>().map(Self)
     }
 
-    pub(crate) fn kinds(&self) -> impl Iterator<Item = Signal> {
-        self.0.iter().map(|(signal, _)| *signal)
+    /// Lets each of these signals also shorten the waits for standard error.
+    pub(crate) fn hurrying(self) -> io::Result<Self> {
+        self.0.iter().try_for_each(|(signal, _)| stderr::hurry_at(signal.number()))?;
+        Ok(self)
+    }
+
+    /// Returns a signal that has arrived, or arrives within this time.
+    pub(crate) fn wait(&self, time: Duration) -> io::Result<Option<Signal>> {
+        self.poll(&mut Vec::new(), Timespec::try_from(time).ok().as_ref())
     }
 
     /// Polls `entries` until one is ready, the time is up, or a signal has arrived. Returns the signal.

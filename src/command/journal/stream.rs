@@ -12,7 +12,6 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use mainspring::Seq;
 use mainspring::journal::{self, Mirror, Stream};
-use rustix::event::Timespec;
 
 use super::Error;
 use super::output::spinner;
@@ -24,7 +23,7 @@ const PASSWORD_VARIABLE: &str = "MAINSPRING_NATS_PASSWORD";
 const TOKEN_VARIABLE: &str = "MAINSPRING_NATS_TOKEN";
 const SECRET_FILE_MAX: u64 = 64 << 10;
 /// How often the progress is shown.
-const LOOK: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+const LOOK: Duration = Duration::from_millis(50);
 /// After so long with failed requests and no message, the user is told.
 const WARN_AFTER: Duration = Duration::from_secs(3);
 
@@ -183,7 +182,7 @@ pub(super) fn wait(
         if let Some(result) = event.as_mut().now_or_never() {
             return Ok(result?);
         }
-        if let Some(signal) = signals.poll(&mut Vec::new(), Some(&LOOK)).map_err(Error::Input)? {
+        if let Some(signal) = signals.wait(LOOK).map_err(Error::Input)? {
             return Err(Error::Signal(signal));
         }
 

@@ -19,8 +19,8 @@ use std::os::unix::net::UnixStream;
 use rustix::event::{PollFd, PollFlags, Timespec};
 
 use super::error::Error;
+use crate::command::pipe;
 use crate::command::signal::{Signal, StopSignals};
-use crate::command::{pipe, stderr};
 
 /// Polls the reasons to stop, together with inputs. The reader has it.
 #[derive(Debug)]
@@ -48,8 +48,7 @@ impl StopListener {
     pub(super) fn new(uses_stdout: bool, quiet: bool) -> io::Result<(Self, StopNotifier)> {
         let (output_failed, notifier) = UnixStream::pair()?;
         notifier.set_nonblocking(true)?;
-        let signals = StopSignals::catch()?;
-        signals.kinds().try_for_each(|signal| stderr::hurry_at(signal.number()))?;
+        let signals = StopSignals::catch()?.hurrying()?;
         Ok((Self { signals, output_failed, uses_stdout, quiet }, StopNotifier(notifier)))
     }
 

@@ -33,7 +33,8 @@ impl ServerSettings {
     ///
     /// If the address cannot be reached, or is not that of a server's monitoring.
     pub fn at(address: &str) -> io::Result<Self> {
-        let page = |path| serde_json::from_slice::<Value>(&get(address, path)?).map_err(|_| foreign());
+        let page =
+            |path| serde_json::from_slice::<Value>(&get(address, path)?).map_err(|_| foreign());
         let mut settings = settings_in(&page("/varz")?).ok_or_else(foreign)?;
         // After a server has turned JetStream off, its first page still has the old figures.
         if page("/jsz")?["disabled"] == true {

@@ -8,9 +8,10 @@ use serde_json::{Value, json};
 
 use super::sampler::{Sample, Sampler};
 use crate::command::demo::error::Error;
-use crate::command::demo::stop::{Signals, StopFlag};
+use crate::command::demo::stop::StopFlag;
 use crate::command::json::print_line;
 use crate::command::pipe::wait_while_read;
+use crate::command::signal::StopSignals;
 
 /// The time between two lines.
 const LINE_INTERVAL: Duration = Duration::from_secs(1);
@@ -19,7 +20,7 @@ const LINE_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) fn show_lines(
     mut sampler: Sampler<'_>,
     stop: &StopFlag,
-    signals: &Signals,
+    signals: &StopSignals,
     end: Instant,
     is_json: bool,
 ) -> Result<(), Error> {
@@ -41,14 +42,11 @@ pub(crate) fn show_lines(
 }
 
 /// Waits for a signal until `deadline`. Returns whether there was one.
-pub(crate) fn wait_for_signal(signals: &Signals, deadline: Instant) -> Result<bool, Error> {
+pub(crate) fn wait_for_signal(signals: &StopSignals, deadline: Instant) -> Result<bool, Error> {
     let failed = |source| Error::System { what: "waiting for signals", source };
     let limit = deadline.saturating_duration_since(Instant::now());
-    let found = wait_while_read(limit, |time| match signals.wait(Instant::now() + time) {
-        Ok(false) => None,
-        found => Some(found),
-    });
-    found.map_err(Error::Output)?.unwrap_or(Ok(false)).map_err(failed)
+    let found = wait_while_read(limit, |time| signals.wait(time).transpose());
+    Ok(found.map_err(Error::Output)?.transpose().map_err(failed)?.is_some())
 }
 
 fn line(sample: &Sample) -> String {

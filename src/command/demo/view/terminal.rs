@@ -20,7 +20,8 @@ use ratatui::{Terminal, backend::CrosstermBackend};
 use super::sampler::Sampler;
 use super::table::draw_table;
 use crate::command::demo::error::Error;
-use crate::command::demo::stop::{Signals, StopFlag};
+use crate::command::demo::stop::StopFlag;
+use crate::command::signal::StopSignals;
 
 /// The time between two frames.
 const FRAME_INTERVAL: Duration = Duration::from_millis(100);
@@ -29,7 +30,7 @@ const FRAME_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) fn show_table(
     mut sampler: Sampler<'_>,
     stop: &StopFlag,
-    signals: &Signals,
+    signals: &StopSignals,
     end: Instant,
 ) -> Result<(), Error> {
     let guard = TerminalGuard::enter().map_err(Error::Terminal)?;
@@ -41,7 +42,7 @@ pub(crate) fn show_table(
 fn show_frames(
     sampler: &mut Sampler<'_>,
     stop: &StopFlag,
-    signals: &Signals,
+    signals: &StopSignals,
     end: Instant,
 ) -> io::Result<()> {
     let mut terminal = Terminal::new(CrosstermBackend::new(io::stdout()))?;
@@ -56,7 +57,7 @@ fn show_frames(
                 return Ok(());
             }
         }
-        if stop.is_set() || next >= end || signals.wait(next)? {
+        if stop.is_set() || next >= end || signals.wait(Duration::ZERO)?.is_some() {
             return Ok(());
         }
     }
