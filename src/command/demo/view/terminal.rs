@@ -1,21 +1,12 @@
 //! Shows the table in the terminal, and reads keys.
 //!
-//! The demo uses the alternate screen in raw mode. The terminal is restored whatever ends the demo. Only the main
-//! thread writes to it. If another thread panics, the message is printed after the terminal is restored: on the
-//! alternate screen it would disturb the table and be lost at the end.
+//! The demo uses the alternate screen in raw mode. The terminal is restored whatever ends the demo; at a panic, that
+//! happens before its message.
 
-use std::io::{self, Write};
-use std::panic;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
+use std::io;
 use std::time::{Duration, Instant};
 
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
-use ratatui::crossterm::terminal::{
-    EnterAlternateScreen, LeaveAlternateScreen, disable_raw_mode, enable_raw_mode,
-};
-use ratatui::crossterm::{cursor, execute};
-use ratatui::{Terminal, backend::CrosstermBackend};
 
 use super::sampler::Sampler;
 use super::table::draw_table;
@@ -33,10 +24,10 @@ pub(crate) fn show_table(
     signals: &StopSignals,
     end: Instant,
 ) -> Result<(), Error> {
-    let guard = TerminalGuard::enter().map_err(Error::Terminal)?;
-    let shown = show_frames(&mut sampler, stop, signals, end).map_err(Error::Terminal);
-    drop(guard);
-    shown
+    let shown = show_frames(&mut sampler, stop, signals, end);
+    // That fails only if the terminal is gone.
+    ratatui::try_restore().ok();
+    shown.map_err(Error::Terminal)
 }
 
 fn show_frames(
@@ -45,7 +36,7 @@ fn show_frames(
     signals: &StopSignals,
     end: Instant,
 ) -> io::Result<()> {
-    let mut terminal = Terminal::new(CrosstermBackend::new(io::stdout()))?;
+    let mut terminal = ratatui::try_init()?;
     let mut next = Instant::now();
     loop {
         let sample = sampler.sample();
@@ -75,47 +66,6 @@ fn is_quit(event: &Event) -> bool {
         _ => false,
     };
     is_press && is_quit_key
-}
-
-/// Restores the terminal when it is dropped.
-struct TerminalGuard {
-    panics: PanicMessages,
-}
-
-/// The messages of panics while the table is shown. `None` afterwards: then they are printed at once.
-type PanicMessages = Arc<Mutex<Option<Vec<String>>>>;
-
-impl TerminalGuard {
-    fn enter() -> io::Result<Self> {
-        let panics = PanicMessages::new(Mutex::new(Some(Vec::new())));
-        let (messages, previous_hook) = (Arc::clone(&panics), panic::take_hook());
-        panic::set_hook(Box::new(move |info| {
-            match messages.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
-                Some(messages) => {
-                    let thread = thread::current();
-                    messages.push(format!("thread '{}' {info}", thread.name().unwrap_or_default()));
-                }
-                None => previous_hook(info),
-            }
-        }));
-        // The guard exists before the terminal changes, so a failure below restores it too.
-        let guard = Self { panics };
-        enable_raw_mode()?;
-        execute!(io::stdout(), EnterAlternateScreen, cursor::Hide)?;
-        Ok(guard)
-    }
-}
-
-impl Drop for TerminalGuard {
-    fn drop(&mut self) {
-        // These fail only if the terminal is gone.
-        execute!(io::stdout(), LeaveAlternateScreen, cursor::Show).ok();
-        disable_raw_mode().ok();
-        let messages = self.panics.lock().unwrap_or_else(PoisonError::into_inner).take();
-        for message in messages.into_iter().flatten() {
-            writeln!(io::stderr(), "{message}").ok();
-        }
-    }
 }
 
 #[cfg(test)]
