@@ -9,13 +9,14 @@
 //! A file is an entry only if its name and its content fit together: the folder may have files of the user, too.
 
 use std::ffi::OsString;
-use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use tempfile::NamedTempFile;
+
 use super::secret::Secret;
-use crate::node::identity::random;
 
 /// A folder cannot be used.
 #[derive(Debug)]
@@ -100,18 +101,15 @@ impl StateDir {
 
     /// Writes a new secret, unless `path` exists by then. Of two nodes that start at once, the first one wins.
     fn create_secret(&self, path: &Path) -> Result<(), StateDirError> {
-        let new = self.folder.join(format!("secret.{:016x}", random()));
-        let mut file = create_private(&new).map_err(at(path))?;
-        let mut write = || {
+        let write = || {
+            let mut file = NamedTempFile::new_in(&self.folder)?;
             writeln!(file, "{}", Secret::generate())?;
-            file.sync_all()?;
-            std::fs::hard_link(&new, path)
+            file.as_file().sync_all()?;
+            file.persist_noclobber(path).map_err(|it| it.error)
         };
-        let written = write();
-        let removed = std::fs::remove_file(&new);
-        match written {
+        match write() {
             Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(at(path)(error)),
-            _ => removed.map_err(at(&new)),
+            _ => Ok(()),
         }
     }
 
@@ -130,16 +128,13 @@ impl StateDir {
         let unique = format!("{}.{}", std::process::id(), address.port());
         let path = nodes.join(format!("{file_name}.{unique}"));
         // Other nodes find the file only when it is locked.
-        let new = self.folder.join(format!("node.{:016x}", random()));
         let write = || {
-            let mut file = create_private(&new)?;
+            let mut file = NamedTempFile::new_in(&self.folder)?;
             writeln!(file, "{address}\n{cluster}")?;
-            lock(&file)?;
-            std::fs::rename(&new, &path)?;
-            Ok(file)
+            lock(file.as_file())?;
+            Ok(file.persist(&path)?)
         };
-        let locked =
-            write().inspect_err(|_| drop(std::fs::remove_file(&new))).map_err(at(&path))?;
+        let locked = write().map_err(at(&path))?;
         Ok(Entry { path, _locked: locked })
     }
 
@@ -200,14 +195,6 @@ fn is_locked(entry: &File) -> io::Result<bool> {
         Err(TryLockError::WouldBlock) => Ok(true),
         Err(TryLockError::Error(error)) => Err(error),
     }
-}
-
-fn create_private(path: &Path) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    options.read(true).write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.open(path)
 }
 
 fn read_secret(file: File) -> io::Result<Secret> {
