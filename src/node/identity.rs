@@ -213,8 +213,7 @@ fn short_form(name: &str) -> Name {
     }
     let beginning = &name[..name.floor_char_boundary(SHORT_MAX - HASH_DIGITS - 1)];
     let hash = digest(&SHA256, name.as_bytes());
-    let hash = hash.as_ref()[..HASH_DIGITS / 2].iter().map(|byte| format!("{byte:02x}"));
-    format!("{beginning}~{}", String::from_iter(hash)).into()
+    format!("{beginning}~{}", hex::encode(&hash.as_ref()[..HASH_DIGITS / 2])).into()
 }
 
 /// Whether a name looks like the short form of a longer one.

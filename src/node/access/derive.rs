@@ -68,8 +68,7 @@ fn authority(
 
     // The name differs for each secret, so that TLS says "unknown authority" where it could say "bad signature".
     let name = expand(secret, b"name of the authority");
-    let name: String = name[..8].iter().map(|byte| format!("{byte:02x}")).collect();
-    let params = authority_params(&format!("mainspring {name}"));
+    let params = authority_params(&format!("mainspring {}", hex::encode(&name[..8])));
     Ok((params.self_signed(&key)?.into(), Issuer::new(params, key)))
 }
 

@@ -39,7 +39,7 @@ impl Secret {
 /// The secret itself. Take care where it goes.
 impl fmt::Display for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 
@@ -66,16 +66,8 @@ impl FromStr for Secret {
     type Err = SecretError;
 
     fn from_str(text: &str) -> Result<Self, SecretError> {
-        let text = text.trim_start_matches(BYTE_ORDER_MARK).trim().as_bytes();
-        let digit = |byte: u8| char::from(byte).to_digit(16).ok_or(SecretError);
-        if text.len() != 64 {
-            return Err(SecretError);
-        }
-        let mut bytes = [0; 32];
-        for (byte, &[high, low]) in bytes.iter_mut().zip(text.as_chunks().0) {
-            *byte = (digit(high)? * 16 + digit(low)?) as u8;
-        }
-        Ok(Self(bytes))
+        let text = text.trim_start_matches(BYTE_ORDER_MARK).trim();
+        hex::FromHex::from_hex(text).map(Self).or(Err(SecretError))
     }
 }
 
