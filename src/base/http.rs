@@ -1,18 +1,16 @@
 //! The HTTP with which a WebSocket begins, by RFC 6455, 9110 and 9112.
 //!
 //! A connection has one request: it becomes a WebSocket, or ends with the response. So no body is ever read.
-//! httparse has the syntax, and tungstenite the keys. This file adds the rules that both leave to a server.
+//! hyper or tungstenite has the syntax, and tungstenite the keys. This file adds the rules that they leave to a server.
 
 use tungstenite::error::{Error, ProtocolError};
-use tungstenite::handshake::server::{Request, Response, create_response, write_response};
+use tungstenite::handshake::server::{Request, Response, create_response};
 use tungstenite::http::header::{
     CONNECTION, CONTENT_LENGTH, HOST, SEC_WEBSOCKET_EXTENSIONS, SEC_WEBSOCKET_KEY,
     SEC_WEBSOCKET_VERSION, TRANSFER_ENCODING, UPGRADE,
 };
 use tungstenite::http::uri::Authority;
 use tungstenite::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version};
-
-const HEADERS_MAX: usize = 128;
 
 /// Why a server does not serve a request.
 #[derive(Clone, Copy, Debug)]
@@ -22,53 +20,11 @@ pub(crate) struct Refusal {
     pub(crate) reason: &'static str,
 }
 
-const NO_HTTP: Refusal = bad("this is no HTTP");
-const LONG_TARGET: Refusal =
-    Refusal { status: StatusCode::URI_TOO_LONG, reason: "the URL is too long" };
-const LONG_HEAD: Refusal = Refusal {
-    status: StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
-    reason: "the request is too long",
-};
-const OTHER_HTTP: Refusal =
-    Refusal { status: StatusCode::HTTP_VERSION_NOT_SUPPORTED, reason: "use HTTP/1.1" };
 const OTHER_WEBSOCKET: Refusal =
     Refusal { status: StatusCode::UPGRADE_REQUIRED, reason: "use version 13 of WebSocket" };
 
 const fn bad(reason: &'static str) -> Refusal {
     Refusal { status: StatusCode::BAD_REQUEST, reason }
-}
-
-/// Returns the length of a request's head and the request, if all of it has arrived.
-pub(crate) fn parse_request(
-    bytes: &[u8],
-    head_max: usize,
-) -> Result<Option<(usize, Request)>, Refusal> {
-    let bytes = &bytes[..bytes.len().min(head_max)];
-    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-    let mut parsed = httparse::Request::new(&mut headers);
-    let len = match parsed.parse(bytes) {
-        Ok(httparse::Status::Complete(len)) => len,
-        Ok(_) if bytes.len() < head_max => return Ok(None),
-        Ok(_) if parsed.method.is_some() && parsed.path.is_none() => return Err(LONG_TARGET),
-        Ok(_) | Err(httparse::Error::TooManyHeaders) => return Err(LONG_HEAD),
-        Err(httparse::Error::Version) => {
-            let version = bytes.splitn(3, |byte| *byte == b' ').nth(2).unwrap_or_default();
-            return Err(if version.starts_with(b"HTTP/") { OTHER_HTTP } else { NO_HTTP });
-        }
-        Err(_) => return Err(NO_HTTP),
-    };
-
-    let mut request = Request::builder()
-        .method(parsed.method.unwrap_or_default())
-        .uri(parsed.path.unwrap_or_default())
-        .version(if parsed.version == Some(0) { Version::HTTP_10 } else { Version::HTTP_11 });
-    for header in parsed.headers {
-        request = request.header(header.name, header.value);
-    }
-    let request = request.body(()).or(Err(NO_HTTP))?;
-    host(&request)?;
-    has_body(request.headers())?;
-    Ok(Some((len, request)))
 }
 
 /// Returns the host and the port for which a request is meant, by RFC 9112, 3.2.
@@ -97,21 +53,6 @@ pub(crate) fn parse_authority(text: &[u8]) -> Option<Authority> {
     (matches!(port, "" | ":") || authority.port_u16().is_some()).then_some(authority)
 }
 
-/// Refuses a body of unclear length, by RFC 9112, 6.3: a proxy might see a second request in it.
-fn has_body(headers: &HeaderMap) -> Result<bool, Refusal> {
-    const UNCLEAR: Refusal = bad("the length of the body is not clear");
-    let mut lengths = tokens(headers, CONTENT_LENGTH);
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
-    match (tokens(headers, TRANSFER_ENCODING).last(), lengths.next()) {
-        (None, None) => Ok(false),
-        (Some(coding), None) if coding.eq_ignore_ascii_case("chunked") => Ok(true),
-        (None, Some(length)) if is_number(length) && lengths.all(|other| other == length) => {
-            Ok(length.bytes().any(|digit| digit != b'0'))
-        }
-        _ => Err(UNCLEAR),
-    }
-}
-
 /// Whether a request asks for a WebSocket. HTTP/1.0 has no upgrades, by RFC 9110, 7.8.
 pub(crate) fn wants_websocket(request: &Request) -> bool {
     request.version() >= Version::HTTP_11 && has_token(request.headers(), UPGRADE, "websocket")
@@ -123,21 +64,25 @@ pub(crate) fn accept_websocket(request: &Request) -> Result<Response, Refusal> {
     if !wants_websocket(request) || !has_token(headers, CONNECTION, "upgrade") {
         return Err(bad("a WebSocket needs the headers Upgrade and Connection"));
     }
-    if request.method() != Method::GET || has_body(headers)? {
+    let has_body = headers.contains_key(TRANSFER_ENCODING)
+        || tokens(headers, CONTENT_LENGTH).any(|it| it != "0");
+    if request.method() != Method::GET || has_body {
         return Err(bad("a WebSocket begins with a GET without a body"));
     }
 
     // tungstenite reads only the first line of each header, and no list in `Upgrade`. So it gets a plain copy.
-    let mut plain = Request::builder().header(CONNECTION, "upgrade").header(UPGRADE, "websocket");
+    let mut plain = Request::default();
+    plain.headers_mut().insert(CONNECTION, HeaderValue::from_static("upgrade"));
+    plain.headers_mut().insert(UPGRADE, HeaderValue::from_static("websocket"));
     for name in [SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION] {
         let mut values = headers.get_all(&name).iter();
         match (values.next(), values.next()) {
-            (Some(value), None) => plain = plain.header(name, value),
+            (Some(value), None) => _ = plain.headers_mut().insert(name, value.clone()),
             (None, _) => {}
             _ => return Err(bad("a WebSocket has one key and one version")),
         }
     }
-    create_response(&plain.body(()).or(Err(NO_HTTP))?).map_err(|error| match error {
+    create_response(&plain).map_err(|error| match error {
         Error::Protocol(ProtocolError::MissingSecWebSocketVersionHeader) => OTHER_WEBSOCKET,
         _ => bad("a WebSocket needs a Sec-WebSocket-Key of 16 bytes"),
     })
@@ -164,12 +109,6 @@ pub(crate) fn last_response(status: StatusCode, body_len: usize) -> Response {
         headers.insert(SEC_WEBSOCKET_VERSION, 13.into());
     }
     response
-}
-
-/// Returns the head of a response as it is sent. None if a header is no ASCII.
-pub(crate) fn head_bytes(response: &Response) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
-    write_response(&mut bytes, response).ok().map(|()| bytes)
 }
 
 /// Returns the items of all headers with this name. A header that is no ASCII is one item, which matches nothing.

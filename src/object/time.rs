@@ -27,12 +27,6 @@ pub(super) fn now() -> Instant {
     Instant::now()
 }
 
-/// The wall clock, only for the header `Date` of HTTP.
-#[cfg(feature = "websocket")]
-pub(super) fn date() -> std::time::SystemTime {
-    std::time::SystemTime::now()
-}
-
 /// An instant that is cheap to read and to store: nanoseconds since [`ORIGIN`].
 #[derive(Clone, Copy, Default)]
 pub(super) struct Uptime(u64);

@@ -132,7 +132,7 @@ impl std::error::Error for Error {
 /// | cause | the peer gets |
 /// |---|---|
 /// | another path or protocol, or a bad request | HTTP 400 |
-/// | a request that is too long, or of another version of HTTP | HTTP 414, 431 or 505 |
+/// | a request that is too long | HTTP 431 |
 /// | an origin that is not allowed | HTTP 403 |
 /// | another version of WebSocket | HTTP 426, with `Sec-WebSocket-Version: 13` |
 /// | the socket closes | close code 1000 |

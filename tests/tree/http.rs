@@ -17,7 +17,7 @@ fn each_form_of_a_request_gets_its_status() {
     for (from, to, expected) in [
         ("websocket", "h2c, WebSocket", 101),
         ("HTTP/1.1", "HTTP/1.0", 200),
-        ("HTTP/1.1", "HTTP/2.0", 505),
+        ("HTTP/1.1", "HTTP/2.0", 400),
         ("HTTP/1.1", "SMTP", 400),
         ("Host: localhost\r\n", "", 400),
         ("localhost", "me@localhost", 400),
@@ -25,7 +25,7 @@ fn each_form_of_a_request_gets_its_status() {
         ("GET /", "GET localhost", 400),
         ("GET /", "GET http://localhost/", 101),
         ("GET /", "GET http://other.example/", 403),
-        ("GET /", &format!("GET /{}", "x".repeat(40_000)), 414),
+        ("GET /", &format!("GET /{}", "x".repeat(40_000)), 431),
         ("GET", "POST", 400),
         ("AAAA==", "==", 400),
         (": 13", ": 8", 426),

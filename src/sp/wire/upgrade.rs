@@ -55,7 +55,9 @@ impl Upgrade {
             Ok(response) => (response, Ok(true)),
             Err(Refusal(status, fault)) => (http::last_response(status, 0), Err(fault)),
         };
-        output.copy(&http::head_bytes(&response).ok_or(Fault::Handshake)?);
+        let mut head = Vec::new();
+        server::write_response(&mut head, &response).or(Err(Fault::Handshake))?;
+        output.copy(&head);
         outcome
     }
 
@@ -125,8 +127,12 @@ fn take_request(input: &mut Input) -> Result<Option<server::Request>, Refusal> {
     // For a URL without a path, nng leaves the target of its request empty.
     let repaired = arrived.strip_prefix(b"GET  ").map(|rest| [b"GET / ", rest].concat());
     let added = usize::from(repaired.is_some());
-    let parsed = http::parse_request(repaired.as_deref().unwrap_or(arrived), HTTP_MAX + added)?;
-    Ok(parsed.and_then(|(length, head)| input.take(length - added, 0).map(|_| head)))
+    match server::Request::try_parse(repaired.as_deref().unwrap_or(arrived)) {
+        Ok(Some((length, head))) => Ok(input.take(length - added, 0).map(|_| head)),
+        Ok(None) if input.len() < HTTP_MAX => Ok(None),
+        Ok(None) => Err(Refusal(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, Fault::Handshake)),
+        Err(_) => Err(BAD_REQUEST),
+    }
 }
 
 /// Takes the head of a response, if all of it has arrived.

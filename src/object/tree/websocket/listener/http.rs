@@ -1,15 +1,21 @@
-//! Reads the HTTP request that begins a connection, and sends the answer. `base::http` has the rules.
+//! The one HTTP request that begins a connection, and its answer. `base::http` has the rules of an upgrade.
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tungstenite::handshake::server::{Request, Response};
-use tungstenite::http::{StatusCode, header};
+use std::convert::Infallible;
+use std::future::poll_fn;
 
-use crate::base::http::{Refusal, head_bytes, last_response, parse_request};
-use crate::object::time;
+use hyper::header::{self, HeaderValue};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use tungstenite::handshake::server::Request;
+
+use crate::base::http::{Refusal, last_response};
 use crate::object::tree::websocket::socket::Stream;
 
 /// The most bytes of a request. Cookies of other programs on the same host count.
 const HEAD_MAX: usize = 32 << 10;
+const HEADERS_MAX: usize = 128;
 
 /// The page loads nothing foreign, runs no inline script, and is shown in no frame.
 const POLICY: &str =
@@ -31,11 +37,8 @@ impl Answer {
         Self { status, content_type: "text/plain; charset=utf-8", body: format!("{reason}\n") }
     }
 
-    /// Returns none if the connection has broken.
-    pub(super) async fn send(&self, stream: &mut Box<dyn Stream>, with_body: bool) -> Option<()> {
-        let date = httpdate::fmt_http_date(time::date());
+    pub(super) fn into_response(self) -> Response<String> {
         let of_all = [
-            (header::DATE, &*date),
             (header::CONTENT_TYPE, self.content_type),
             (header::CONTENT_SECURITY_POLICY, POLICY),
             (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -51,11 +54,9 @@ impl Answer {
 
         let mut head = last_response(self.status, self.body.len());
         for (name, value) in of_all.into_iter().chain(of_status) {
-            head.headers_mut().insert(name, value.parse().ok()?);
+            head.headers_mut().insert(name, HeaderValue::from_static(value));
         }
-        send_head(stream, &head).await?;
-        stream.write_all(if with_body { self.body.as_bytes() } else { &[] }).await.ok()?;
-        stream.flush().await.ok()
+        head.map(|()| self.body)
     }
 }
 
@@ -65,23 +66,25 @@ impl From<Refusal> for Answer {
     }
 }
 
-pub(super) async fn send_head(stream: &mut Box<dyn Stream>, head: &Response) -> Option<()> {
-    stream.write_all(&head_bytes(head)?).await.ok()?;
-    stream.flush().await.ok()
-}
-
-/// Reads into `bytes` until they begin with a request. Returns it and its length, or none if the connection ends first.
-pub(super) async fn read_request(
-    stream: &mut Box<dyn Stream>,
-    bytes: &mut Vec<u8>,
-) -> Option<Result<(usize, Request), Refusal>> {
-    loop {
-        bytes.reserve(1024);
-        stream.read_buf(bytes).await.ok().filter(|len| *len > 0)?;
-        if let Some(parsed) = parse_request(bytes, HEAD_MAX).transpose() {
-            return Some(parsed);
-        }
-    }
+/// Answers a request. Returns the stream, and the bytes that have come behind that request.
+///
+/// A request that cannot be parsed is an error, and hyper has answered it then.
+pub(super) async fn exchange<F: Future<Output = Response<String>>>(
+    stream: Box<dyn Stream>,
+    answer: impl Fn(Request) -> F + Unpin,
+) -> (Box<dyn Stream>, hyper::Result<Vec<u8>>) {
+    let service = service_fn(move |request| {
+        let response = answer(request.map(drop));
+        Box::pin(async { Ok::<_, Infallible>(response.await) })
+    });
+    let mut connection = http1::Builder::new()
+        .half_close(true)
+        .max_header_size(HEAD_MAX)
+        .max_headers(HEADERS_MAX)
+        .serve_connection(TokioIo::new(stream), service);
+    let served = poll_fn(|cx| connection.poll_without_shutdown(cx)).await;
+    let parts = connection.into_parts();
+    (parts.io.into_inner(), served.map(|()| parts.read_buf.into()))
 }
 
 /// Returns each header with this name. A value that is no ASCII is returned as an empty one.

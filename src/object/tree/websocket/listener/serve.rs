@@ -13,7 +13,7 @@ use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -148,7 +148,7 @@ impl Connection {
     async fn open(&self, tcp: TcpStream) -> Option<Socket> {
         socket::tune(&tcp).ok()?;
         let tls = self.server.tls.lock().clone();
-        let mut stream: Box<dyn Stream> = match tls {
+        let stream: Box<dyn Stream> = match tls {
             Some(tls) => {
                 let failed =
                     |error: &_| log!(WARN, address = self.address, cause = error; "TLS has failed");
@@ -157,23 +157,30 @@ impl Connection {
             None => Box::new(Tcp(tcp)),
         };
 
-        let mut bytes = Vec::new();
-        let upgraded = match http::read_request(&mut stream, &mut bytes).await? {
-            Ok((len, request)) => self.upgrade(&request).await.map(|response| (len, response)),
-            Err(refusal) => Err(refusal.into()),
-        };
-        match upgraded {
-            Ok((len, response)) => {
-                http::send_head(&mut stream, &response).await?;
-                let (rest, config) = (bytes.split_off(len), Some(socket::config()));
-                Some(WebSocketStream::from_partially_read(stream, rest, Role::Server, config).await)
+        let upgraded = &OnceLock::new();
+        let answer = async |request| match self.upgrade(&request).await {
+            Ok(response) => {
+                upgraded.get_or_init(|| ());
+                response.map(|()| String::new())
             }
             Err(answer) => {
-                // By the bytes, because this also holds for a request that cannot be parsed.
-                let with_body = !bytes.trim_ascii_start().starts_with(b"HEAD ");
-                self.answer(stream, &answer, with_body).await
+                self.note(&answer);
+                answer.into_response()
             }
+        };
+        let (mut stream, rest) = http::exchange(stream, |request| answer(request)).await;
+        match rest {
+            Ok(rest) if upgraded.get().is_some() => {
+                let config = Some(socket::config());
+                return Some(
+                    WebSocketStream::from_partially_read(stream, rest, Role::Server, config).await,
+                );
+            }
+            Err(error) if error.is_parse() => self.server.clients.count_refused_request(),
+            _ => {}
         }
+        timeout(CLOSE_TIMEOUT, socket::finish(&mut stream)).await.ok();
+        None
     }
 
     /// Returns the response that opens a WebSocket, or else a page or a refusal.
@@ -192,21 +199,14 @@ impl Connection {
         }
     }
 
-    async fn answer(
-        &self,
-        mut stream: Box<dyn Stream>,
-        answer: &Answer,
-        with_body: bool,
-    ) -> Option<Socket> {
+    /// Logs and counts a refusal.
+    fn note(&self, answer: &Answer) {
         if answer.status == StatusCode::FORBIDDEN {
             log!(WARN, address = self.address, cause = answer.body.trim_end(); "a request is refused");
         }
         if answer.status.is_client_error() && answer.status != StatusCode::NOT_FOUND {
             self.server.clients.count_refused_request();
         }
-        answer.send(&mut stream, with_body).await?;
-        timeout(CLOSE_TIMEOUT, socket::finish(&mut stream)).await.ok();
-        None
     }
 
     /// Also returns whether the client wants a snapshot.
