@@ -6,6 +6,7 @@
 //! | `deadlines` | which key is due when |
 //! | `http` | requests, refusals and the upgrade to a WebSocket |
 //! | `log` | events for the crate `tracing` |
+//! | `metrics` | families and samples for Prometheus |
 //! | `origin` | the origins of web pages |
 //! | `tls` | certificates in PEM form, and the algorithms of TLS |
 //! | `varint` | numbers on the wire, seven bits a byte |
@@ -15,6 +16,8 @@ mod deadlines;
 #[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
 pub(crate) mod http;
 mod log;
+#[cfg(feature = "openmetrics")]
+pub(crate) mod metrics;
 #[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
 pub(crate) mod origin;
 #[cfg(any(

@@ -356,8 +356,20 @@ impl Node {
     #[cfg(feature = "openmetrics")]
     #[cfg_attr(docsrs, doc(cfg(feature = "openmetrics")))]
     pub fn open_metrics(&self) -> String {
+        self.families().into_text()
+    }
+
+    /// Returns the metrics of [`open_metrics`](Self::open_metrics), for a [`collector`](crate::collector).
+    #[cfg(feature = "openmetrics")]
+    #[cfg_attr(docsrs, doc(cfg(feature = "openmetrics")))]
+    pub fn metrics(&self) -> impl prometheus_client::collector::Collector + use<> {
+        self.families()
+    }
+
+    #[cfg(feature = "openmetrics")]
+    fn families(&self) -> crate::base::metrics::Families {
         let events = self.core.events.counts();
-        stats::whole_text(&self.engine().stats(), &self.stats(), &self.members(), &events)
+        stats::all_families(&self.engine().stats(), &self.stats(), &self.members(), &events)
     }
 
     /// Replaces the secrets of this node while it runs.

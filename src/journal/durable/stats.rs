@@ -5,6 +5,8 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::Seq;
+#[cfg(feature = "openmetrics")]
+use crate::base::metrics::{Families, counter, gauge};
 use crate::journal::stats::Stats as JournalStats;
 
 /// A report on a machine, from [`Durable::stats`](super::Durable::stats). The counts begin at its `open`.
@@ -52,16 +54,16 @@ impl Stats {
     /// | `snapshots_total`, `failed_snapshots_total` | the attempts to save |
     /// | `differences_total` | the replays that have differed |
     pub fn to_open_metrics(&self) -> String {
-        let mut text = String::new();
-        self.add_to_open_metrics(&mut text);
-        text
+        self.families().into_text()
     }
 
     /// Adds the report to an exposition, such as that of a node. A text can hold one machine or one journal.
     pub fn add_to_open_metrics(&self, text: &mut String) {
-        use crate::engine::open_metrics::{END, Value, counter, gauge};
+        self.families().add_to(text);
+    }
 
-        let samples: [(_, Value); _] = [
+    fn families(&self) -> Families {
+        let own = Families::of([
             (
                 gauge("durable_failed", "1 after a panic or an error."),
                 u64::from(self.has_failed).into(),
@@ -79,11 +81,17 @@ impl Stats {
                 counter("durable_differences", "Replays that have differed."),
                 self.differences.into(),
             ),
-        ];
-        text.truncate(text.strip_suffix(END).map_or(text.len(), str::len));
-        for (family, value) in samples {
-            family.write(text, [("", value)]).expect("a string takes everything");
-        }
-        self.journal.add_to_open_metrics(text);
+        ]);
+        own.and(self.journal.families())
+    }
+}
+
+#[cfg(feature = "openmetrics")]
+impl prometheus_client::collector::Collector for Stats {
+    fn encode(
+        &self,
+        encoder: prometheus_client::encoding::DescriptorEncoder<'_>,
+    ) -> std::fmt::Result {
+        self.families().encode(encoder)
     }
 }

@@ -2,10 +2,14 @@
 
 use std::fmt;
 
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+
 use super::{ReaderStats, Stats};
-use crate::engine::open_metrics::{
-    END, Escaped, Family, Labels, Value, counter, gauge, histogram, seconds,
+use crate::base::metrics::{
+    Families, Family, Labels, Value, counter, gauge, histogram, labels, seconds,
 };
+use crate::engine::open_metrics::labels_of;
 
 type ReaderMetric = (Family, fn(&ReaderStats) -> Option<Value>);
 
@@ -50,9 +54,7 @@ impl Stats {
     ///
     /// A reader has the label `id`, and `name` if it has a name.
     pub fn to_open_metrics(&self) -> String {
-        let mut text = String::new();
-        self.add_to_open_metrics(&mut text);
-        text
+        self.families().into_text()
     }
 
     /// Adds the report to an exposition, such as that of an engine or a node. A text can hold one journal.
@@ -64,13 +66,11 @@ impl Stats {
     /// assert_eq!(text.matches("# EOF").count(), 1);
     /// ```
     pub fn add_to_open_metrics(&self, text: &mut String) {
-        text.truncate(text.strip_suffix(END).map_or(text.len(), str::len));
-        self.write_families(text).expect("a string takes everything");
-        text.push_str(END);
+        self.families().add_to(text);
     }
 
-    fn write_families(&self, text: &mut String) -> fmt::Result {
-        let samples: [(_, Value); _] = [
+    pub(in crate::journal) fn families(&self) -> Families {
+        let mut all = Families::of([
             (gauge("journal_last", "The last number on the disk."), self.last.get().into()),
             (counter("journal_records", "Records that were synced."), self.records.into()),
             (counter("journal_gaps", "Records that stand for lost messages."), self.gaps.into()),
@@ -90,42 +90,42 @@ impl Stats {
             (gauge("journal_messages_behind", "Lag of a mirror."), self.messages_behind.into()),
             (seconds("journal_silence_seconds", "Since the last message."), self.silence.into()),
             (counter("journal_retries", "Failed requests to servers."), self.retries.into()),
-        ];
-        for (family, value) in samples {
-            family.write(text, [("", value)])?;
-        }
-        seconds("journal_snapshot_age_seconds", "Since the newest snapshot.")
-            .write(text, self.snapshot_age.map(|age| ("", age.into())))?;
+            (histogram("journal_sync_duration_seconds", "Time for each block."), self.sync_times()),
+        ]);
+        let age = self.snapshot_age.map(|age| (Labels::new(), age.into()));
+        all.add(seconds("journal_snapshot_age_seconds", "Since the newest snapshot."), age);
+
         // An alert on a counter needs its zero.
         let mut dropped = self.dropped_readers.clone();
-        self.readers
-            .iter()
-            .filter_map(|it| it.name.clone())
-            .for_each(|name| _ = dropped.entry(name).or_default());
-        let dropped = dropped.iter();
-        counter("journal_readers_dropped", "Readers that were dropped before the end.").write(
-            text,
-            dropped
-                .map(|(name, count)| (format!("{{name=\"{}\"}}", Escaped(name)), (*count).into())),
-        )?;
-
-        // Each sample of a histogram has its own suffix, which stands where the labels begin.
-        let bucket = |bound: &dyn fmt::Display| format!("_bucket{{le=\"{bound}\"}}");
-        let buckets = Self::SYNC_BOUNDS.into_iter().zip(self.syncs_within);
-        let buckets = buckets.map(|(bound, count)| (bucket(&Value::from(bound)), count.into()));
-        let totals = [
-            (bucket(&"+Inf"), self.syncs.into()),
-            ("_count".into(), self.syncs.into()),
-            ("_sum".into(), self.sync_time.into()),
-        ];
-        histogram("journal_sync_duration_seconds", "Time for each block.")
-            .write(text, buckets.chain(totals))?;
+        for name in self.readers.iter().filter_map(|it| it.name.clone()) {
+            dropped.entry(name).or_default();
+        }
+        let dropped = dropped.iter().map(|(name, it)| (labels([("name", name)]), (*it).into()));
+        all.add(
+            counter("journal_readers_dropped", "Readers that were dropped before the end."),
+            dropped,
+        );
 
         for (family, value_of) in READER_METRICS {
-            let samples =
-                self.readers.iter().map(|it| Some((Labels::of(it.id, &it.name), value_of(it)?)));
-            family.write(text, samples.flatten())?;
+            let sample = |it: &ReaderStats| Some((labels_of(it.id, &it.name), value_of(it)?));
+            all.add(family, self.readers.iter().filter_map(sample));
         }
-        Ok(())
+        all
+    }
+
+    fn sync_times(&self) -> Value {
+        let bounds = Self::SYNC_BOUNDS.iter().map(|it| it.as_secs_f64()).chain([f64::INFINITY]);
+        let mut before = 0;
+        let within = self.syncs_within.into_iter().chain([self.syncs]);
+        let counts =
+            within.map(|count| count.saturating_sub(std::mem::replace(&mut before, count)));
+        let buckets = bounds.zip(counts).collect();
+        Value::Histogram { sum: self.sync_time.as_secs_f64(), count: self.syncs, buckets }
+    }
+}
+
+impl Collector for Stats {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        self.families().encode(encoder)
     }
 }

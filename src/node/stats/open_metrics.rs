@@ -1,10 +1,13 @@
 //! The statistics of a node in the OpenMetrics text format.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::{self, Display, Write};
+use std::fmt;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
 
 use super::{NodeStats, PoolStats, SubscriberStats, TopicStats};
-use crate::engine::open_metrics::{END, Escaped, Family, Value, counter, gauge, seconds};
+use crate::base::metrics::{Families, Family, Value, counter, gauge, labels, seconds};
 use crate::node::identity::NodeId;
 
 /// A family, and how to read its value from the report on a topic, a pool or a subscriber.
@@ -34,19 +37,6 @@ const MEMBERS: Family = gauge("members", "Other members of the cluster.");
 const MEMBER_CONNECTED: Family = gauge("member_connected", "1 for a member with a connection.");
 const EVENTS: Family = counter("node_events", "Events of this node, by their kind.");
 
-/// The labels of a sample: names and values.
-struct Labels<'a, const N: usize>([(&'static str, &'a str); N]);
-
-impl<const N: usize> Display for Labels<'_, N> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, (name, value)) in self.0.iter().enumerate() {
-            let before = if index == 0 { '{' } else { ',' };
-            write!(f, "{before}{name}=\"{}\"", Escaped(value))?;
-        }
-        f.write_char('}')
-    }
-}
-
 impl NodeStats {
     /// Returns the report in the OpenMetrics text format, which Prometheus and compatible systems read.
     ///
@@ -64,41 +54,41 @@ impl NodeStats {
     /// # Ok(()) }
     /// ```
     pub fn to_open_metrics(&self) -> String {
-        let mut text = String::new();
-        self.write_open_metrics(&mut text).expect("a string takes everything");
-        text + END
+        self.families().into_text()
     }
 
-    fn write_open_metrics(&self, out: &mut String) -> fmt::Result {
+    fn families(&self) -> Families {
+        let mut all = Families::default();
         let peers = self.peers.iter().filter_map(|peer| {
-            Some((Labels([("node", peer.id.name())]), Value::from(peer.round_trip?)))
+            Some((labels([("node", peer.id.name())]), Value::from(peer.round_trip?)))
         });
-        seconds("node_round_trip_seconds", "Round trip to a connected node.").write(out, peers)?;
+        all.add(seconds("node_round_trip_seconds", "Round trip to a connected node."), peers);
         for (family, value_of) in TOPIC_METRICS {
             let samples = self.topics.iter().map(|topic| {
-                (Labels([("topic", topic.name.as_str())]), Value::from(value_of(topic)))
+                (labels([("topic", topic.name.as_str())]), Value::from(value_of(topic)))
             });
-            family.write(out, samples)?;
+            all.add(*family, samples);
         }
         let subscribers: Vec<_> = self.topics.iter().flat_map(by_node).collect();
         for (family, value_of) in SUBSCRIBER_METRICS {
             let samples = subscribers.iter().map(|(topic, subscriber)| {
-                let labels = Labels([("topic", topic), ("node", subscriber.node.name())]);
+                let labels = labels([("topic", topic), ("node", subscriber.node.name())]);
                 (labels, Value::from(value_of(subscriber)))
             });
-            family.write(out, samples)?;
+            all.add(*family, samples);
         }
-        self.write_pools(out)
+        self.add_pools(&mut all);
+        all
     }
 
-    fn write_pools(&self, out: &mut String) -> fmt::Result {
+    fn add_pools(&self, all: &mut Families) {
         let pools =
             || self.topics.iter().flat_map(|it| it.pools.iter().map(|pool| (&*it.name, pool)));
         for (family, value_of) in POOL_METRICS {
             let samples = pools().map(|(topic, pool)| {
-                (Labels([("topic", topic), ("pool", &pool.name)]), value_of(pool))
+                (labels([("topic", topic), ("pool", &pool.name)]), value_of(pool))
             });
-            family.write(out, samples)?;
+            all.add(*family, samples);
         }
 
         // The workers of a node that have no ids are one, since each sample needs labels of its own.
@@ -111,33 +101,34 @@ impl NodeStats {
                 *sum = sum.saturating_add(worker.held);
             }
         }
-        WORKER_HELD.write(out, held.into_iter().map(|(labels, sum)| (Labels(labels), sum.into())))
+        all.add(WORKER_HELD, held.into_iter().map(|(pairs, sum)| (labels(pairs), sum.into())));
     }
 }
 
-/// Returns one text for an engine, its node, the other members, and the counts of events.
-pub(in crate::node) fn whole_text(
+impl Collector for NodeStats {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        self.families().encode(encoder)
+    }
+}
+
+/// Returns the metrics of an engine, its node, the other members, and the counts of events.
+pub(in crate::node) fn all_families(
     engine: &crate::Stats,
     node: &NodeStats,
     members: &[NodeId],
     events: &BTreeMap<&str, u64>,
-) -> String {
-    let mut text = engine.to_open_metrics();
-    text.truncate(text.len() - END.len());
-
+) -> Families {
     let connected = node.peers.iter().filter(|peer| peer.round_trip.is_some());
     let connected: BTreeSet<_> = connected.map(|peer| &peer.id).collect();
     let links = members.iter().map(|member| {
-        (Labels([("node", member.name())]), u64::from(connected.contains(member)).into())
+        (labels([("node", member.name())]), u64::from(connected.contains(member)).into())
     });
-    let events = events.iter().map(|(kind, count)| (Labels([("kind", kind)]), (*count).into()));
+    let events = events.iter().map(|(kind, count)| (labels([("kind", kind)]), (*count).into()));
 
-    let written = (node.write_open_metrics(&mut text))
-        .and_then(|()| MEMBERS.write(&mut text, [("", members.len().into())]))
-        .and_then(|()| MEMBER_CONNECTED.write(&mut text, links))
-        .and_then(|()| EVENTS.write(&mut text, events));
-    written.expect("a string takes everything");
-    text + END
+    let mut own = Families::of([(MEMBERS, members.len().into())]);
+    own.add(MEMBER_CONNECTED, links);
+    own.add(EVENTS, events);
+    engine.families().and(node.families()).and(own)
 }
 
 /// The subscribers of a topic. Those of one name are one, since each sample needs labels of its own.

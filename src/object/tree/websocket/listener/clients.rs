@@ -1,7 +1,6 @@
 //! `Clients`: the connected clients of a listener, and the counts of its connections.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -12,7 +11,7 @@ use serde::Serialize;
 use tokio::sync::watch;
 
 use super::access::Access;
-use crate::engine::open_metrics::{counter, gauge};
+use crate::base::metrics::{Families, counter, gauge};
 use crate::object::table::Budget;
 use crate::object::time::{self, Instant};
 use crate::object::tree::handshake::Hello;
@@ -160,25 +159,29 @@ impl Clients {
         self.inner.lock().refused_requests += 1;
     }
 
-    pub(super) fn write_open_metrics(&self, out: &mut String) -> fmt::Result {
+    pub(super) fn families(&self) -> Families {
         let clients = self.snapshot();
         let contracts: usize = clients.iter().map(|client| client.contracts).sum();
-        gauge("listener_clients", "Connected clients.").write(out, [("", clients.len().into())])?;
-        gauge("listener_contracts", "Contracts of all clients.")
-            .write(out, [("", contracts.into())])?;
-        gauge("listener_memory_bytes", "Estimated memory of all clients.")
-            .write(out, [("", self.budget.used().into())])?;
-        gauge("listener_memory_max_bytes", "The limit of that memory.")
-            .write(out, [("", self.budget.max().into())])?;
-
-        let inner = self.inner.lock();
-        counter("listener_admitted", "Clients that were admitted.")
-            .write(out, [("", inner.admitted.into())])?;
-        let by_code = |(code, count): (_, &u64)| (format!("{{code=\"{code}\"}}"), (*count).into());
-        counter("listener_closed", "WebSockets that have ended, by the code of their close.")
-            .write(out, inner.closed.iter().map(by_code))?;
-        counter("listener_refused_requests", "HTTP requests that were refused.")
-            .write(out, [("", inner.refused_requests.into())])
+        let (used, max) = (self.budget.used(), self.budget.max());
+        let Inner { admitted, closed, refused_requests: refused, .. } = &*self.inner.lock();
+        let mut all = Families::of([
+            (gauge("listener_clients", "Connected clients."), clients.len().into()),
+            (gauge("listener_contracts", "Contracts of all clients."), contracts.into()),
+            (gauge("listener_memory_bytes", "Estimated memory of all clients."), used.into()),
+            (gauge("listener_memory_max_bytes", "The limit of that memory."), max.into()),
+            (counter("listener_admitted", "Clients that were admitted."), (*admitted).into()),
+            (
+                counter("listener_refused_requests", "HTTP requests that were refused."),
+                (*refused).into(),
+            ),
+        ]);
+        let by_code =
+            closed.iter().map(|(code, it)| (vec![("code", code.to_string())], (*it).into()));
+        all.add(
+            counter("listener_closed", "WebSockets that have ended, by the code of their close."),
+            by_code,
+        );
+        all
     }
 }
 

@@ -123,6 +123,11 @@ impl WebsocketListener {
     pub fn open_metrics(&self) -> String {
         self.server.open_metrics()
     }
+
+    /// Returns the listener's own metrics, without those of the engine, for a [`collector`](crate::collector).
+    pub fn metrics(&self) -> impl prometheus_client::collector::Collector + use<> {
+        self.server.families()
+    }
 }
 
 impl Drop for WebsocketListener {

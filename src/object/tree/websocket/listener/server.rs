@@ -11,8 +11,8 @@ use tokio_rustls::TlsAcceptor;
 use super::access::Sites;
 use super::clients::Clients;
 use super::snapshots::Snapshots;
+use crate::base::metrics::{Families, gauge};
 use crate::base::tls::Certificates;
-use crate::engine::open_metrics::gauge;
 use crate::object::exchange::Exchange;
 use crate::object::tree::reason::CloseReason;
 use crate::object::tree::websocket::error::WebsocketError;
@@ -62,18 +62,19 @@ impl Server {
     }
 
     pub(super) fn open_metrics(&self) -> String {
-        const END: &str = "# EOF\n";
-        let text = match &self.metrics {
+        let mut text = match &self.metrics {
             Some(metrics) => metrics(),
             None => self.exchange.engine().stats().to_open_metrics(),
         };
-        let mut text = text.strip_suffix(END).unwrap_or(&text).to_owned();
+        self.families().add_to(&mut text);
+        text
+    }
+
+    pub(super) fn families(&self) -> Families {
         let has_home = u64::from(self.exchange.shared.with(|table| table.has_home()));
-        gauge("listener_has_home", "0 while the exchange has no link to its upstream or its home.")
-            .write(&mut text, [("", has_home.into())])
-            .and_then(|()| self.clients.write_open_metrics(&mut text))
-            .expect("a string takes everything");
-        text + END
+        let help = "0 while the exchange has no link to its upstream or its home.";
+        Families::of([(gauge("listener_has_home", help), has_home.into())])
+            .and(self.clients.families())
     }
 }
 
