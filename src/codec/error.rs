@@ -1,7 +1,7 @@
 //! Why a message cannot be encoded or decoded.
 
 use std::any::Any;
-use std::fmt::{self, Display};
+use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The bytes of a reason. serde quotes the value that it refuses, which can be as large as the message.
@@ -12,7 +12,8 @@ pub(crate) type Result<T = (), E = Error> = std::result::Result<T, E>;
 /// The error of all serializers and deserializers here. It is a text, because serde's errors are.
 ///
 /// It is one pointer, so that a result with a number fits into two registers.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub(crate) struct Error(Box<Box<str>>);
 
 impl Error {
@@ -26,14 +27,6 @@ impl Error {
         Self::new(format_args!("{bytes} bytes of the message are left over"))
     }
 }
-
-impl Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Error {}
 
 impl serde::ser::Error for Error {
     fn custom<T: Display>(reason: T) -> Self {

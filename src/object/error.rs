@@ -12,40 +12,28 @@ pub(super) const DEPTH_MAX: usize = 32;
 pub(super) const TAGS_MAX: usize = 64;
 
 /// Why a value cannot name an object or a tag.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DescriptorError {
     /// The text is no JSON. This is the parser's message.
+    #[error("the descriptor is no JSON: {0}")]
     NotJson(String),
     /// A JSON object has this key twice.
+    #[error("the descriptor has the key {0} twice")]
     RepeatedKey(String),
     /// A number is 2⁵³ or more, without its sign. A double cannot tell it from its neighbours.
+    #[error("the descriptor has a number that a double cannot hold exactly; use a string")]
     InexactNumber,
     /// Arrays and objects are nested more than 32 deep.
+    #[error("the descriptor is nested more than {DEPTH_MAX} deep")]
     TooDeep,
     /// The value and the tags have more than 4,096 bytes as JSON.
+    #[error("the descriptor has more than {DESCRIPTOR_MAX} bytes")]
     TooLarge,
     /// There are more than 64 tags.
+    #[error("the descriptor has more than {TAGS_MAX} tags")]
     TooManyTags,
 }
-
-impl fmt::Display for DescriptorError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the descriptor ")?;
-        match self {
-            Self::NotJson(error) => write!(f, "is no JSON: {error}"),
-            Self::RepeatedKey(key) => write!(f, "has the key {key} twice"),
-            Self::InexactNumber => {
-                f.write_str("has a number that a double cannot hold exactly; use a string")
-            }
-            Self::TooDeep => write!(f, "is nested more than {DEPTH_MAX} deep"),
-            Self::TooLarge => write!(f, "has more than {DESCRIPTOR_MAX} bytes"),
-            Self::TooManyTags => write!(f, "has more than {TAGS_MAX} tags"),
-        }
-    }
-}
-
-impl Error for DescriptorError {}
 
 impl From<Infallible> for DescriptorError {
     fn from(never: Infallible) -> Self {
@@ -55,125 +43,74 @@ impl From<Infallible> for DescriptorError {
 
 /// The node has an exchange for which another value of a setting is in force.
 #[cfg(feature = "net")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the node has an exchange with another `{setting}`; name that setting where it is first opened"
+)]
 #[non_exhaustive]
 pub struct SettingsError {
     /// The name of the setting's method in [`ExchangeBuilder`](super::ExchangeBuilder).
     pub setting: &'static str,
 }
 
-#[cfg(feature = "net")]
-impl fmt::Display for SettingsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { setting } = self;
-        write!(
-            f,
-            "the node has an exchange with another `{setting}`; name that setting where it is first opened"
-        )
-    }
-}
-
-#[cfg(feature = "net")]
-impl Error for SettingsError {}
-
 /// Why an exchange further up in a tree does not take a contract. The contract has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Denial {
     /// The client, or an exchange above it, lacks the right for a tag of the contract.
+    #[error("the rights of the client do not cover the contract and all its tags")]
     Forbidden,
     /// The client, or an exchange above it, has as many contracts as its listener takes.
+    #[error("the listener takes no more contracts")]
     TooManyContracts,
     /// The contract exposes, and the tree stands below a cluster with a quorum. Only nodes expose there.
+    #[error("a cluster with a quorum takes no exposers from clients")]
     Quorum,
     /// The clients of the listener, or of a listener above it, have reached their limit of memory.
+    #[error("the listener has reached its limit of memory for clients")]
     OutOfMemory,
 }
 
-impl fmt::Display for Denial {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Forbidden => {
-                "the rights of the client do not cover the contract and all its tags"
-            }
-            Self::TooManyContracts => "the listener takes no more contracts",
-            Self::OutOfMemory => "the listener has reached its limit of memory for clients",
-            Self::Quorum => "a cluster with a quorum takes no exposers from clients",
-        })
-    }
-}
-
-impl Error for Denial {}
-
 /// Why a contract was not made.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ContractError {
     /// The object or the tag has no valid descriptor.
-    Descriptor(DescriptorError),
+    #[error("{0}")]
+    Descriptor(#[source] DescriptorError),
     /// The node has as many contracts as a node of its cluster may have.
+    #[error("a node may have {max} contracts")]
     TooMany {
         /// How many that is.
         max: usize,
     },
 }
 
-impl fmt::Display for ContractError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Descriptor(error) => error.fmt(f),
-            Self::TooMany { max } => write!(f, "a node may have {max} contracts"),
-        }
-    }
-}
-
-impl Error for ContractError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        match self {
-            Self::Descriptor(error) => Some(error),
-            Self::TooMany { .. } => None,
-        }
-    }
-}
-
 /// Why [`Exchange::read`](super::Exchange::read) has returned no state.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReadError {
     /// The object cannot be observed.
-    Contract(ContractError),
+    #[error("{0}")]
+    Contract(#[source] ContractError),
     /// No live state has come in time.
+    #[error("{}", describe_timeout(.stale))]
     Timeout {
         /// The last state that is known.
         stale: Option<ObjectState>,
     },
     /// The engine is closed, or the node has left.
+    #[error("the engine is closed, or the node has left")]
     Closed,
     /// The upstream does not take the contract.
-    Denied(Denial),
+    #[error("{0}")]
+    Denied(#[source] Denial),
 }
 
-impl fmt::Display for ReadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Contract(error) => error.fmt(f),
-            Self::Denied(denial) => denial.fmt(f),
-            Self::Timeout { stale } => match stale.as_ref().and_then(|it| it.freshness.reason()) {
-                Some(reason) => write!(f, "the state of the object is stale: {reason}"),
-                None => f.write_str("no exposer has sent a state in time"),
-            },
-            Self::Closed => f.write_str("the engine is closed, or the node has left"),
-        }
-    }
-}
-
-impl Error for ReadError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        match self {
-            Self::Contract(error) => Some(error),
-            Self::Denied(denial) => Some(denial),
-            Self::Timeout { .. } | Self::Closed => None,
-        }
+fn describe_timeout(stale: &Option<ObjectState>) -> String {
+    match stale.as_ref().and_then(|it| it.freshness.reason()) {
+        Some(reason) => format!("the state of the object is stale: {reason}"),
+        None => "no exposer has sent a state in time".to_owned(),
     }
 }
 

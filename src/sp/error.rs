@@ -1,33 +1,43 @@
 //! Why a call fails, and why a pipe ends.
 
-use std::fmt;
 use std::io::{self, ErrorKind};
 
 /// Why a call failed. Bad input from a peer is never an error of a call: it is a [`Fault`] of its pipe.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// A `try_` call would have to wait.
+    #[error("the socket is not ready")]
     WouldBlock,
     /// The timeout of the call, or the deadline of the survey, has passed.
+    #[error("timed out")]
     TimedOut,
     /// The socket, its session or its engine is closed.
+    #[error("the socket is closed")]
     Closed,
     /// The protocol does not have this operation, such as `"send"`.
+    #[error("a socket of this protocol cannot {0}")]
     Unsupported(&'static str),
     /// A receive came before a request or survey was sent.
+    #[error("no request or survey waits for an answer")]
     NothingAsked,
     /// A send came before a request or survey was received.
+    #[error("there is no request or survey to answer")]
     NothingToAnswer,
     /// The pipe of the request has ended, and `ReqResendIvl` or `ReqLossesMax` allows no resend.
+    #[error("the connection ended before the reply came")]
     RequestLost,
     /// The socket has no such subscription.
+    #[error("the socket has no such subscription")]
     NotSubscribed,
     /// The value of an option breaks this rule.
+    #[error("{0}")]
     BadOption(&'static str),
     /// A device cannot join sockets of these two protocols.
+    #[error("a device cannot join {0} to {1}")]
     Incompatible(&'static str, &'static str),
     /// The URL cannot be used.
+    #[error("{url}: {reason}")]
     BadUrl {
         /// The URL as it was given.
         url: String,
@@ -35,8 +45,10 @@ pub enum Error {
         reason: String,
     },
     /// Another socket is bound to this URL.
+    #[error("{0}: the address is in use")]
     AddressInUse(String),
     /// The system refused an endpoint.
+    #[error("{url}: {source}")]
     Endpoint {
         /// The URL as it was given.
         url: String,
@@ -44,12 +56,16 @@ pub enum Error {
         source: io::Error,
     },
     /// A certificate or a key cannot be used, for this reason.
+    #[error("TLS: {0}")]
     Tls(String),
     /// At least this many bytes had not reached their peer's system when their pipe ended.
+    #[error("the socket closed with {0} bytes unsent")]
     Unsent(u64),
     /// The system refused a thread or a file descriptor for the session.
-    System(io::Error),
+    #[error("the session cannot start: {0}")]
+    System(#[source] io::Error),
     /// The reply to the request is above `RecvMaxSize`. The request is not repeated.
+    #[error("the reply is above the size limit")]
     ReplyTooLarge,
 }
 
@@ -61,39 +77,6 @@ impl Error {
             ErrorKind::InvalidInput => Self::BadUrl { url, reason: source.to_string() },
             ErrorKind::AddrInUse => Self::AddressInUse(url),
             _ => Self::Endpoint { url, source },
-        }
-    }
-}
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::WouldBlock => f.write_str("the socket is not ready"),
-            Self::TimedOut => f.write_str("timed out"),
-            Self::Closed => f.write_str("the socket is closed"),
-            Self::Unsupported(what) => write!(f, "a socket of this protocol cannot {what}"),
-            Self::NothingAsked => f.write_str("no request or survey waits for an answer"),
-            Self::NothingToAnswer => f.write_str("there is no request or survey to answer"),
-            Self::RequestLost => f.write_str("the connection ended before the reply came"),
-            Self::NotSubscribed => f.write_str("the socket has no such subscription"),
-            Self::BadOption(rule) => f.write_str(rule),
-            Self::Incompatible(a, b) => write!(f, "a device cannot join {a} to {b}"),
-            Self::BadUrl { url, reason } => write!(f, "{url}: {reason}"),
-            Self::AddressInUse(url) => write!(f, "{url}: the address is in use"),
-            Self::Endpoint { url, source } => write!(f, "{url}: {source}"),
-            Self::Tls(reason) => write!(f, "TLS: {reason}"),
-            Self::Unsent(bytes) => write!(f, "the socket closed with {bytes} bytes unsent"),
-            Self::System(source) => write!(f, "the session cannot start: {source}"),
-            Self::ReplyTooLarge => f.write_str("the reply is above the size limit"),
-        }
-    }
-}
-
-impl std::error::Error for Error {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Endpoint { source, .. } | Self::System(source) => Some(source),
-            _ => None,
         }
     }
 }
@@ -138,38 +121,53 @@ impl std::error::Error for Error {
 /// | the socket closes | close code 1000 |
 /// | a broken frame or header; text that is not UTF-8 | 1002; 1007 |
 /// | a message that stops; a long message; too many peers | 1008; 1009; 1013 |
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, thiserror::Error)]
 #[non_exhaustive]
 pub enum Fault {
     /// The peer closed the connection between two messages.
+    #[error("the peer disconnected")]
     Disconnected,
     /// The peer closed the connection within a message.
+    #[error("the peer disconnected within a message")]
     Truncated,
     /// The peer's first bytes are no handshake, or the peer refused ours.
+    #[error("the handshake is wrong or was refused")]
     Handshake,
     /// The peer's protocol is not the counterpart of this socket's.
+    #[error("the peer has another protocol")]
     Mismatch,
     /// The peer announced a message above the limit.
+    #[error("a message is above the size limit")]
     TooLarge,
     /// A frame or a protocol header breaks the rules.
+    #[error("a message is malformed")]
     Malformed,
     /// The handshake took too long.
+    #[error("the handshake timed out")]
     HandshakeTimeout,
     /// An incomplete message made too little progress.
+    #[error("a message stayed incomplete")]
     FrameTimeout,
     /// The process has no file descriptor left.
+    #[error("no file descriptor is left")]
     NoDescriptors,
     /// The socket has as many peers, or as many handshakes, as it may have.
+    #[error("too many peers")]
     TooMany,
     /// The host's name has no address.
+    #[error("the host's name has no address")]
     Unresolved,
     /// TLS failed, for this reason.
+    #[error("TLS: {0}")]
     Tls(&'static str),
     /// The system reported another error.
+    #[error("{0}")]
     Io(ErrorKind),
     /// The web page of a WebSocket client has an origin that is not allowed.
+    #[error("the origin of a web page is not allowed")]
     Origin,
     /// A third or later pipe has ended under one request. This is counted beside the cause of that end.
+    #[error("a request ends its connection each time: it may be above the peer's size limit")]
     RequestRepeats,
 }
 
@@ -187,29 +185,3 @@ impl From<io::Error> for Fault {
         }
     }
 }
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Disconnected => "the peer disconnected",
-            Self::Truncated => "the peer disconnected within a message",
-            Self::Handshake => "the handshake is wrong or was refused",
-            Self::Mismatch => "the peer has another protocol",
-            Self::TooLarge => "a message is above the size limit",
-            Self::Malformed => "a message is malformed",
-            Self::HandshakeTimeout => "the handshake timed out",
-            Self::FrameTimeout => "a message stayed incomplete",
-            Self::TooMany => "too many peers",
-            Self::NoDescriptors => "no file descriptor is left",
-            Self::Unresolved => "the host's name has no address",
-            Self::Origin => "the origin of a web page is not allowed",
-            Self::RequestRepeats => {
-                "a request ends its connection each time: it may be above the peer's size limit"
-            }
-            Self::Tls(reason) => return write!(f, "TLS: {reason}"),
-            Self::Io(kind) => return kind.fmt(f),
-        })
-    }
-}
-
-impl std::error::Error for Fault {}

@@ -23,15 +23,18 @@ const WORK_MAX: usize = 256 << 20;
 pub struct Shape(Layout);
 
 /// Why a [`Shape`] cannot turn a message into JSON.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
 pub enum ShapeError {
     /// The bytes are not one value of the shape.
+    #[error("the message does not fit the stored shape")]
     Misfit,
     /// The message has a part that the shape does not describe. Only a writer before 0.2.0 has stored such messages.
+    #[error("the stored shape lacks a part of the message")]
     Incomplete,
     /// The JSON would be nested too deeply, or be too long: above 64 KiB and 256 bytes for each byte of the message, or
     /// above 256 MiB.
+    #[error("the message would be too large as JSON")]
     TooLarge,
 }
 
@@ -227,15 +230,3 @@ impl fmt::Debug for Shape {
         f.debug_struct("Shape").field("types", &self.0.types.len()).finish_non_exhaustive()
     }
 }
-
-impl fmt::Display for ShapeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Misfit => "the message does not fit the stored shape",
-            Self::Incomplete => "the stored shape lacks a part of the message",
-            Self::TooLarge => "the message would be too large as JSON",
-        })
-    }
-}
-
-impl std::error::Error for ShapeError {}

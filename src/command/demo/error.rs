@@ -5,17 +5,25 @@ use std::io;
 
 use super::check::{Promise, Verdict, Violation};
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     /// The check found that a promise was broken.
+    #[error(
+        "{} is broken ({} times), first: {}: a mistake of mainspring, not yours",
+        .promise.name(), .violation.times, .violation.first
+    )]
     Broken { promise: Promise, violation: Violation },
     /// The terminal cannot show the table.
+    #[error("the terminal: {0}: --plain needs none")]
     Terminal(io::Error),
     /// Standard output cannot be written.
+    #[error("standard output: {}", describe(.0))]
     Output(io::Error),
     /// The system refused a thread, a socket or a signal handler.
+    #[error("{what}: {source}")]
     System { what: &'static str, source: io::Error },
     /// The engine refused a sender or receiver.
+    #[error("the engine: {0}")]
     Engine(String),
 }
 
@@ -39,34 +47,6 @@ impl Error {
     }
 }
 
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Broken { promise, violation: Violation { first, times } } => write!(
-                f,
-                "{} is broken ({times} times), first: {first}: a mistake of mainspring, not yours",
-                promise.name()
-            ),
-            Self::Terminal(source) => {
-                write!(f, "the terminal: {source}: --plain needs none")
-            }
-            Self::Output(source) if source.kind() == io::ErrorKind::BrokenPipe => {
-                write!(f, "standard output: closed by its reader")
-            }
-            Self::Output(source) => write!(f, "standard output: {source}"),
-            Self::System { what, source } => write!(f, "{what}: {source}"),
-            Self::Engine(why) => write!(f, "the engine: {why}"),
-        }
-    }
-}
-
-impl std::error::Error for Error {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Terminal(source) | Self::Output(source) | Self::System { source, .. } => {
-                Some(source)
-            }
-            Self::Broken { .. } | Self::Engine(_) => None,
-        }
-    }
+fn describe(error: &io::Error) -> &dyn fmt::Display {
+    if error.kind() == io::ErrorKind::BrokenPipe { &"closed by its reader" } else { error }
 }

@@ -3,7 +3,6 @@
 //! A message names the file that the error concerns. The exit code is 2 for wrong usage, 128 plus the signal's number
 //! where a shell would report that, and 1 for all others.
 
-use std::fmt;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
@@ -14,107 +13,101 @@ use mainspring::Seq;
 use crate::command::input;
 use crate::command::signal::Signal;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    Input(input::Error),
+    #[error("{0}")]
+    Input(#[from] input::Error),
     /// A broadcast to several receivers without `--out`: standard output would have each line several times.
-    BroadcastWithoutOut {
-        receivers: usize,
-    },
+    #[error(
+        "standard output would have each line {receivers} times, once from each receiver: give --out DIR, or \
+         leave --receivers at 1"
+    )]
+    BroadcastWithoutOut { receivers: usize },
     /// No file is given, and standard input does not stand in.
+    #[error(
+        "no input: give a FILE, or - for standard input; `mainspring route --help` has examples"
+    )]
     NoInput,
     /// The run needs more open files than the system allows.
-    FileLimit {
-        needed: u64,
-        limit: u64,
-    },
+    #[error(
+        "the run needs {needed} open files, and the limit is {limit}: give fewer --receivers or a smaller \
+         --open, or raise `ulimit -n`"
+    )]
+    FileLimit { needed: u64, limit: u64 },
     /// The process was started without standard output.
+    #[error("standard output is closed")]
     ClosedStdout,
     /// The command of the receiver with this number.
-    Command {
-        receiver: usize,
-        failure: CommandFailure,
-    },
+    #[error("receiver {receiver}: the command {failure}{}", .failure.remedy())]
+    Command { receiver: usize, failure: CommandFailure },
     /// The reader has stopped for an output, whose own error has the message.
+    #[error("an output has failed")]
     OutputFailed,
     /// Files of an earlier run without `--force`.
-    Earlier {
-        dir: PathBuf,
-        first: PathBuf,
-        count: usize,
-    },
+    #[error(
+        "{dir}: holds {count} file(s) of an earlier run ({first}, ...): give --force to replace them, or \
+         another directory"
+    )]
+    Earlier { dir: PathBuf, first: PathBuf, count: usize },
     /// The output directory, or a file in it, that cannot be read, created or removed.
-    Prepare {
-        path: PathBuf,
-        source: io::Error,
-    },
+    #[error("{path}: {source}")]
+    Prepare { path: PathBuf, source: io::Error },
     /// An output that cannot be written, mostly because the disk is full.
-    Write {
-        name: String,
-        source: io::Error,
-    },
+    #[error("{name}: {source}")]
+    Write { name: String, source: io::Error },
     /// The reader of standard output has closed it.
-    ClosedPipe {
-        quiet: bool,
-    },
+    #[error("standard output: closed by its reader")]
+    ClosedPipe { quiet: bool },
     /// SIGINT, SIGTERM or SIGHUP.
+    #[error("{0} before the end")]
     Signal(Signal),
     /// The system refused a thread, a process, a pair of sockets or a signal handler.
-    System {
-        what: &'static str,
-        source: io::Error,
-    },
+    #[error("{what}: {source}")]
+    System { what: &'static str, source: io::Error },
     /// The engine refused a receiver or sender, or ended before the run did.
+    #[error("the engine: {0}")]
     Engine(String),
     /// The outputs do not have every line that was sent, once.
-    LineCount {
-        name: String,
-        sent: u64,
-        messages: u64,
-        last: Seq,
-    },
+    #[error(
+        "{name}: {sent} lines were sent, {messages} are written, the last number is {last}: a mistake of \
+         mainspring, not yours"
+    )]
+    LineCount { name: String, sent: u64, messages: u64, last: Seq },
 }
 
 /// How a command of `--exec` has failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum CommandFailure {
+    #[error("{}", describe(*.0))]
     Status(ExitStatus),
     /// It reported success, but left lines unread.
+    #[error("ended early, lines unread")]
     EndedEarly,
     /// It printed a line that is longer than `--max-line`.
+    #[error("printed a line over --max-line")]
     LineTooLong,
     /// It printed compressed data, which cannot share standard output.
+    #[error("printed compressed data")]
     Compressed,
     /// Standard output has failed, and has an error of its own.
+    #[error("lost its output")]
     OutputLost,
-    Io(io::Error),
+    #[error("cannot be watched: {0}")]
+    Io(#[from] io::Error),
 }
 
-impl From<input::Error> for Error {
-    fn from(error: input::Error) -> Self {
-        Self::Input(error)
+fn describe(status: ExitStatus) -> String {
+    match status.code() {
+        Some(code) => format!("failed with exit code {code}"),
+        None => format!("was ended by signal {}", status.signal().unwrap_or(0)),
     }
 }
 
-impl From<io::Error> for CommandFailure {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
-}
-
-impl fmt::Display for CommandFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Status(status) => match (status.code(), status.signal()) {
-                (Some(code), _) => write!(f, "failed with exit code {code}"),
-                (None, signal) => write!(f, "was ended by signal {}", signal.unwrap_or(0)),
-            },
-            Self::EndedEarly => write!(f, "ended early, lines unread"),
-            Self::LineTooLong => write!(f, "printed a line over --max-line"),
-            Self::Compressed => write!(f, "printed compressed data"),
-            Self::OutputLost => write!(f, "lost its output"),
-            Self::Io(error) => write!(f, "cannot be watched: {error}"),
-        }
+impl CommandFailure {
+    fn remedy(&self) -> &'static str {
+        let of_compressed =
+            ", but only lines can share standard output: give it a file, as in 'gzip > part-{}.gz'";
+        if matches!(self, Self::Compressed) { of_compressed } else { "" }
     }
 }
 
@@ -149,68 +142,5 @@ impl Error {
                 | Self::OutputFailed
                 | Self::Command { failure: CommandFailure::OutputLost, .. }
         )
-    }
-}
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Input(error) => error.fmt(f),
-            Self::BroadcastWithoutOut { receivers } => write!(
-                f,
-                "standard output would have each line {receivers} times, once from each receiver: \
-                 give --out DIR, or leave --receivers at 1"
-            ),
-            Self::NoInput => write!(
-                f,
-                "no input: give a FILE, or - for standard input; `mainspring route --help` has \
-                 examples"
-            ),
-            Self::FileLimit { needed, limit } => write!(
-                f,
-                "the run needs {needed} open files, and the limit is {limit}: give fewer \
-                 --receivers or a smaller --open, or raise `ulimit -n`"
-            ),
-            Self::ClosedStdout => write!(f, "standard output is closed"),
-            Self::Command { receiver, failure: failure @ CommandFailure::Compressed } => write!(
-                f,
-                "receiver {receiver}: the command {failure}, but only lines can share standard \
-                 output: give it a file, as in 'gzip > part-{{}}.gz'"
-            ),
-            Self::Command { receiver, failure } => {
-                write!(f, "receiver {receiver}: the command {failure}")
-            }
-            Self::OutputFailed => write!(f, "an output has failed"),
-            Self::Earlier { dir, first, count } => write!(
-                f,
-                "{}: holds {count} file(s) of an earlier run ({}, ...): give --force to replace \
-                 them, or another directory",
-                dir.display(),
-                first.display()
-            ),
-            Self::Prepare { path, source } => write!(f, "{}: {source}", path.display()),
-            Self::Write { name, source } => write!(f, "{name}: {source}"),
-            Self::ClosedPipe { .. } => write!(f, "standard output: closed by its reader"),
-            Self::Signal(signal) => write!(f, "{signal} before the end"),
-            Self::System { what, source } => write!(f, "{what}: {source}"),
-            Self::Engine(why) => write!(f, "the engine: {why}"),
-            Self::LineCount { name, sent, messages, last } => write!(
-                f,
-                "{name}: {sent} lines were sent, {messages} are written, the last number is {}: \
-                 a mistake of mainspring, not yours",
-                last.get()
-            ),
-        }
-    }
-}
-
-impl std::error::Error for Error {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Prepare { source, .. }
-            | Self::Write { source, .. }
-            | Self::System { source, .. } => Some(source),
-            _ => None,
-        }
     }
 }

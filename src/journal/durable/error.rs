@@ -26,20 +26,26 @@ pub enum CallError {
 }
 
 /// Why a call was not recorded.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
     /// The machine has stopped taking calls.
+    #[error("the machine has stopped taking calls")]
     Closed,
     /// This process is not the writer of its stream.
+    #[error("{}", Error::Standby)]
     Standby,
     /// The input cannot be encoded, or is too large.
+    #[error("{0}")]
     BadInput(Arc<JournalError>),
     /// The key is empty, or has more than 255 bytes.
+    #[error("a key needs 1 to 255 bytes")]
     BadKey,
     /// The table of keys is full, and each key is in its first 60 seconds.
+    #[error("the table of keys is full, and none is 60 s old; raise `keys_max` or `key_bytes_max`")]
     TooManyKeys,
     /// The record of the first call with this key was [skipped](super::Builder::skip).
+    #[error("the first call with this key was skipped after a panic")]
     Skipped,
 }
 
@@ -141,21 +147,6 @@ impl fmt::Display for CallError {
             Self::Applied => {
                 f.write_str("a call with this key was applied, but its output cannot be read")
             }
-        }
-    }
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Closed => f.write_str("the machine has stopped taking calls"),
-            Self::Standby => Error::Standby.fmt(f),
-            Self::BadInput(cause) => cause.fmt(f),
-            Self::BadKey => f.write_str("a key needs 1 to 255 bytes"),
-            Self::TooManyKeys => f.write_str(
-                "the table of keys is full, and none is 60 s old; raise `keys_max` or `key_bytes_max`",
-            ),
-            Self::Skipped => f.write_str("the first call with this key was skipped after a panic"),
         }
     }
 }

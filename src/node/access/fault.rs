@@ -1,7 +1,7 @@
 //! What is wrong with a certificate, and whose it is.
 
+use std::io;
 use std::path::PathBuf;
-use std::{fmt, io};
 
 use quinn::ConnectionError;
 use rustls::AlertDescription as Alert;
@@ -24,17 +24,20 @@ const FAULTS: &[(&str, &str)] = &[
 ];
 
 /// Why the certificates of this node cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CertificateError {
     /// A file cannot be read, or has nothing that fits in PEM form.
+    #[error("{path}: {error}")]
     File {
         /// Its path.
         path: PathBuf,
         /// What is wrong with it.
+        #[source]
         error: io::Error,
     },
     /// A certificate or a key is not valid, or the two do not belong together.
+    #[error("{path}: {reason}")]
     Invalid {
         /// The file that has it.
         path: PathBuf,
@@ -44,27 +47,8 @@ pub enum CertificateError {
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The node was started without [certificates](crate::node::Builder::certificates).
+    #[error("the node was started without certificate files")]
     NoFiles,
-}
-
-impl fmt::Display for CertificateError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::File { path, error } => write!(f, "{}: {error}", path.display()),
-            Self::Invalid { path, reason, .. } => write!(f, "{}: {reason}", path.display()),
-            Self::NoFiles => f.write_str("the node was started without certificate files"),
-        }
-    }
-}
-
-impl std::error::Error for CertificateError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::File { error, .. } => Some(error),
-            Self::Invalid { source, .. } => Some(&**source),
-            Self::NoFiles => None,
-        }
-    }
 }
 
 /// Returns the end of a sentence about a certificate, if the message of rustls is a known one.

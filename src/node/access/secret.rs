@@ -51,16 +51,9 @@ impl fmt::Debug for Secret {
 }
 
 /// A text is no [`Secret`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a secret has 64 hexadecimal digits; `mainspring secret` makes one")]
 pub struct SecretError;
-
-impl fmt::Display for SecretError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a secret has 64 hexadecimal digits; `mainspring secret` makes one")
-    }
-}
-
-impl std::error::Error for SecretError {}
 
 impl FromStr for Secret {
     type Err = SecretError;
@@ -101,31 +94,15 @@ impl From<Secret> for Secrets {
 }
 
 /// Why a text is no [`Secrets`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SecretsError {
     /// The text is empty, or a part of it is no secret.
-    Malformed(SecretError),
+    #[error("{0}")]
+    Malformed(#[source] SecretError),
     /// The text has more than two secrets.
+    #[error("a node has at most two secrets: the old and the new one")]
     TooMany,
-}
-
-impl fmt::Display for SecretsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Malformed(error) => error.fmt(f),
-            Self::TooMany => f.write_str("a node has at most two secrets: the old and the new one"),
-        }
-    }
-}
-
-impl std::error::Error for SecretsError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Malformed(error) => Some(error),
-            Self::TooMany => None,
-        }
-    }
 }
 
 impl FromStr for Secrets {

@@ -1,7 +1,6 @@
 //! Asks all nodes, again and again, until something holds for each of them.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,31 +23,19 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 const ASKING_MAX: Duration = Duration::from_secs(30);
 
 /// Why a wait for all nodes has failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Unreached {
     /// The time is up. These nodes do not answer, or a subscription between them and this node is refused.
+    #[error("not reached in time: {}", Vec::from_iter(.0.iter().map(NodeId::name)).join(", "))]
     Nodes(Vec<NodeId>),
     /// The time is up, and an address to [join](crate::node::Builder::join) is still being dialled.
+    #[error("an address to join has not answered in time")]
     Joining,
     /// This node has left, or the receiver does not subscribe to the topic.
+    #[error("the node has left, or the subscription has ended")]
     Ended,
 }
-
-impl fmt::Display for Unreached {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Nodes(nodes) => {
-                let names: Vec<_> = nodes.iter().map(NodeId::name).collect();
-                write!(f, "not reached in time: {}", names.join(", "))
-            }
-            Self::Joining => f.write_str("an address to join has not answered in time"),
-            Self::Ended => f.write_str("the node has left, or the subscription has ended"),
-        }
-    }
-}
-
-impl std::error::Error for Unreached {}
 
 /// Waits until `holds` says yes for each node that this node knows, or that one of those is connected to. The wait
 /// fails when `goes_on` says no.

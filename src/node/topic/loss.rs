@@ -47,23 +47,13 @@ pub struct Undelivered<T> {
 }
 
 /// Why [`Topic::flush`](super::Topic::flush) has failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{undelivered} {} undelivered", if *.undelivered == 1 { "message is" } else { "messages are" })]
 #[non_exhaustive]
 pub struct FlushError {
     /// How many messages were undelivered since the last flush. A broadcast counts once for each subscriber.
     pub undelivered: u64,
 }
-
-impl fmt::Display for FlushError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.undelivered {
-            1 => f.write_str("1 message is undelivered"),
-            count => write!(f, "{count} messages are undelivered"),
-        }
-    }
-}
-
-impl std::error::Error for FlushError {}
 
 /// Why a message is undelivered.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,5 @@
 //! JSON, the encoding of states that is built in.
 
-use std::fmt;
-
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -110,29 +108,13 @@ impl ObjectState {
 }
 
 /// Why a state was not decoded.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JsonDeserializeError {
     /// The state has this format, whose last name is not `"JSON"`.
+    #[error("the state has the format {0:?}, not JSON")]
     WrongFormat(DataFormat),
     /// The data is no JSON, or of another type.
-    Json(serde_json::Error),
-}
-
-impl fmt::Display for JsonDeserializeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::WrongFormat(format) => write!(f, "the state has the format {format:?}, not JSON"),
-            Self::Json(error) => write!(f, "the state cannot be decoded: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for JsonDeserializeError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Json(error) => Some(error),
-            Self::WrongFormat(_) => None,
-        }
-    }
+    #[error("the state cannot be decoded: {0}")]
+    Json(#[source] serde_json::Error),
 }

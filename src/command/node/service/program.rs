@@ -3,12 +3,12 @@
 //! The request is written while the answer is read, so the program may do both in any order. The program has a process
 //! group of its own. So Ctrl-C lets it finish, and a kill also ends its children.
 
+use std::env;
 use std::ffi::{OsStr, OsString};
 use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
-use std::{env, fmt};
 
 use bytes::Bytes;
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -30,14 +30,23 @@ pub(super) struct Program {
 }
 
 /// Why a run has no answer.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(super) enum NoAnswer {
+    /// The file was there when the server started.
+    #[error("cannot start: it has gone, or the interpreter after its #! is missing")]
+    Missing,
+    #[error("cannot start: {0}")]
     Start(io::Error),
+    #[error("has failed, with {0}")]
     Status(ExitStatus),
+    #[error("has printed more than {MESSAGE_MAX} bytes")]
     TooLong,
+    #[error("was killed after {0:?}")]
     Timeout(Duration),
+    #[error("was killed, because the time of --grace is up")]
     Cancelled,
-    System(io::Error),
+    #[error("cannot be watched: {0}")]
+    System(#[from] io::Error),
 }
 
 /// Checks that a path, or a name in `PATH`, is that of a file that may be run. The error says what to change.
@@ -60,7 +69,10 @@ impl Program {
         let line_end: &[u8] = if self.is_raw { b"" } else { b"\n" };
         let mut command = Command::new(&self.path);
         command.args(&self.arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = command.process_group(0).spawn().map_err(NoAnswer::Start)?;
+        let mut child = command.process_group(0).spawn().map_err(|error| match error.kind() {
+            ErrorKind::NotFound => NoAnswer::Missing,
+            _ => NoAnswer::Start(error),
+        })?;
 
         let (input, limit) = ([request, line_end].concat(), self.timeout.unwrap_or(Duration::MAX));
         let output = tokio::select! {
@@ -102,27 +114,4 @@ async fn exchange(child: &mut Child, input: &[u8]) -> Result<Vec<u8>, NoAnswer> 
         if status.success() { Ok(output) } else { Err(NoAnswer::Status(status)) }
     };
     tokio::select! { never = write => never, output = read => output }
-}
-
-impl From<io::Error> for NoAnswer {
-    fn from(error: io::Error) -> Self {
-        Self::System(error)
-    }
-}
-
-impl fmt::Display for NoAnswer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            // The file was there when the server started.
-            Self::Start(error) if error.kind() == ErrorKind::NotFound => {
-                f.write_str("cannot start: it has gone, or the interpreter after its #! is missing")
-            }
-            Self::Start(error) => write!(f, "cannot start: {error}"),
-            Self::Status(status) => write!(f, "has failed, with {status}"),
-            Self::TooLong => write!(f, "has printed more than {MESSAGE_MAX} bytes"),
-            Self::Timeout(limit) => write!(f, "was killed after {limit:?}"),
-            Self::Cancelled => f.write_str("was killed, because the time of --grace is up"),
-            Self::System(error) => write!(f, "cannot be watched: {error}"),
-        }
-    }
 }

@@ -1,7 +1,6 @@
 //! `Frontier`: how far a subscription has come with the messages of one node, over all of their links.
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::ops::RangeInclusive;
 
 use tokio::sync::watch;
@@ -13,29 +12,20 @@ use crate::sync::Mutex;
 const GAPS_MAX: usize = 256;
 
 /// Why it is not known whether a subscriber has everything of a node.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReachedError {
     /// This receiver does not subscribe to the topic, or does not any more.
+    #[error("the receiver does not subscribe to the topic")]
     NoSubscription,
     /// This run of the node is over, or was never known.
+    #[error("this run of the node is over, or was never known")]
     NoNode,
     /// The number lies in a [`Gap`](crate::node::Gap), or among broadcasts from before the subscription began at
     /// the node.
+    #[error("the subscription was interrupted, and messages may be missing")]
     Interrupted,
 }
-
-impl fmt::Display for ReachedError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::NoSubscription => "the receiver does not subscribe to the topic",
-            Self::NoNode => "this run of the node is over, or was never known",
-            Self::Interrupted => "the subscription was interrupted, and messages may be missing",
-        })
-    }
-}
-
-impl std::error::Error for ReachedError {}
 
 #[derive(Debug, Default)]
 pub(in crate::node::topic) struct Frontier {

@@ -8,14 +8,17 @@ use std::{fmt, io};
 use crate::object::tree::reason::CloseReason;
 
 /// Why a listener or a connector was not made.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WebsocketError {
     /// The URL is wrong in this way. The error does not repeat the URL, which may have a secret.
+    #[error("the URL {0}")]
     Url(&'static str),
     /// This text is no origin, such as `https://example.org`.
+    #[error("{0:?} is no origin: give one such as https://example.org")]
     Origin(String),
     /// The listener cannot bind its address.
+    #[error("cannot listen at {address}: {source}")]
     Bind {
         /// The host and the port.
         address: String,
@@ -23,60 +26,31 @@ pub enum WebsocketError {
         source: io::Error,
     },
     /// Other machines can reach this address, and the listener neither has tokens nor is open.
+    #[error("other machines can reach {0}, so the listener needs tokens or has to be open")]
     Unprotected(SocketAddr),
     /// A certificate or a key is bad, is missing for `wss://`, or is given for `ws://`.
+    #[error("TLS: {0}")]
     Tls(String),
     /// The name of the client has more than 255 bytes.
+    #[error("the name has more than 255 bytes")]
     NameTooLong,
     /// The exchange has a connector already, belongs to a node, or has ended.
+    #[error("the exchange has an upstream already, belongs to a node, or has ended")]
     NoRoot,
     /// The system refuses a thread or a descriptor.
-    System(io::Error),
+    #[error("the system: {0}")]
+    System(#[source] io::Error),
     /// This text is no host, such as `example.org`.
+    #[error(
+        "{0:?} is no host: give one such as example.org, without a scheme, a port or a pattern"
+    )]
     Host(String),
     /// The exchange belongs to a node or has a token for its upstream, and the listener neither has tokens nor is open.
+    #[error(
+        "a secret or a token protects the objects of the exchange, so the listener needs tokens or has to be \
+         open"
+    )]
     ProtectedExchange,
-}
-
-impl fmt::Display for WebsocketError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Url(fault) => write!(f, "the URL {fault}"),
-            Self::Origin(text) => {
-                write!(f, "{text:?} is no origin: give one such as https://example.org")
-            }
-            Self::Host(text) => write!(
-                f,
-                "{text:?} is no host: give one such as example.org, without a scheme, a port or a pattern"
-            ),
-            Self::Bind { address, source } => write!(f, "cannot listen at {address}: {source}"),
-            Self::Unprotected(address) => {
-                write!(
-                    f,
-                    "other machines can reach {address}, so the listener needs tokens or has to be open"
-                )
-            }
-            Self::ProtectedExchange => f.write_str(
-                "a secret or a token protects the objects of the exchange, so the listener needs tokens or has to \
-                 be open",
-            ),
-            Self::Tls(reason) => write!(f, "TLS: {reason}"),
-            Self::NameTooLong => f.write_str("the name has more than 255 bytes"),
-            Self::NoRoot => {
-                f.write_str("the exchange has an upstream already, belongs to a node, or has ended")
-            }
-            Self::System(source) => write!(f, "the system: {source}"),
-        }
-    }
-}
-
-impl Error for WebsocketError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        match self {
-            Self::Bind { source, .. } | Self::System(source) => Some(source),
-            _ => None,
-        }
-    }
 }
 
 /// Why a connection to an upstream has failed or ended.

@@ -1,7 +1,6 @@
 //! Tokens: the secret that a client shows, and those that a listener knows.
 
 use std::collections::HashMap;
-use std::error::Error;
 use std::fmt;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -20,7 +19,8 @@ const LENGTHS: RangeInclusive<usize> = 16..=256;
 pub struct Token(pub(super) String);
 
 /// A text is no [`Token`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a token has 16 to 256 visible ASCII characters, and no space")]
 #[non_exhaustive]
 pub struct TokenError;
 
@@ -40,14 +40,6 @@ impl fmt::Debug for Token {
         f.write_str("Token(..)")
     }
 }
-
-impl fmt::Display for TokenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a token has 16 to 256 visible ASCII characters, and no space")
-    }
-}
-
-impl Error for TokenError {}
 
 /// The tokens that a listener knows, each with a name and its [`Rights`].
 ///

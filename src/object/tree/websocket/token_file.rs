@@ -2,8 +2,6 @@
 //!
 //! No message repeats a value of the file, because a token may stand in the wrong place.
 
-use std::error::Error;
-use std::fmt;
 use std::str::FromStr;
 
 use serde_json::{Deserializer, Value};
@@ -15,16 +13,9 @@ use crate::object::tree::rights::Rights;
 const FIELDS: [&str; 4] = ["name", "token", "observe", "expose"];
 
 /// Why a text has no [`Tokens`]. The message repeats no token.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct TokensError(String);
-
-impl fmt::Display for TokensError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl Error for TokensError {}
 
 /// Reads the [file of a router](crate::manual::trees#rights).
 impl FromStr for Tokens {

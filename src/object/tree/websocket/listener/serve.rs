@@ -168,7 +168,7 @@ impl Connection {
                 answer.into_response()
             }
         };
-        let (mut stream, rest) = http::exchange(stream, |request| answer(request)).await;
+        let (mut stream, rest) = http::exchange(stream, answer).await;
         match rest {
             Ok(rest) if upgraded.get().is_some() => {
                 let config = Some(socket::config());

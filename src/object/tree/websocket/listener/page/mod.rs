@@ -74,8 +74,8 @@ fn pass(server: &Server, request: &Request) -> Result<Pass, Answer> {
     // A proxy in front may have a password of its own, under another scheme.
     let credentials = headers(request, "Authorization").next().and_then(|it| it.split_once(' '));
     let token = credentials.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("Bearer"));
-    let pass =
-        server.check_protection().and(server.clients.pass_for(token.map(|(_, it)| it.trim())));
+    let token = token.map(|(_, token)| token.trim());
+    let pass = server.check_protection().and_then(|()| server.clients.pass_for(token));
     pass.map_err(|reason| Answer::refusal(StatusCode::UNAUTHORIZED, reason))
 }
 
