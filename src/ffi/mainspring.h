@@ -1154,7 +1154,8 @@ enum mainspring_status mainspring_waiter_free(struct mainspring_waiter *waiter);
  * Begins to connect to a router at ws://host:port or wss://host:port, which need not be there yet. The caller owns the
  * connector. Blocks only to read the system's certificates. Any threads.
  *
- * The settings have the form "key=value". The keys are name, token, and trust (certificates as PEM text).
+ * The settings have the form "key=value". The keys are name, token, trust (certificates as PEM text), and plain_token
+ * (true lets ws:// send the token to another machine).
  */
 enum mainspring_status mainspring_connector_new(const struct mainspring_exchange *exchange,
                                                 mainspring_text url,
@@ -1182,13 +1183,13 @@ enum mainspring_status mainspring_connector_leave(const struct mainspring_connec
 enum mainspring_status mainspring_connector_free(struct mainspring_connector *connector);
 
 /**
- * Listens at ws://host:port or wss://host:port. Beyond loopback that needs tokens, or the setting open. The caller
- * owns the listener. Blocks to look a host name up. Any threads.
+ * Listens at ws://host:port or wss://host:port. That needs tokens or the setting open, unless the address is of the
+ * loopback, and the exchange neither belongs to a node nor has a token for its upstream. The caller owns the
+ * listener. Blocks to look a host name up. Any threads.
  *
  * The settings have the form "key=value". The keys are tokens (the text of a router's file), open (observe or all),
  * allow_origin, allow_host, tls_cert and tls_key (PEM text), clients_max, contracts_max, memory_max (bytes),
- * idle_timeout_ms, and page and show_clients
- * (true or false).
+ * idle_timeout_ms, and page and show_clients (true or false).
  */
 enum mainspring_status mainspring_listener_new(const struct mainspring_exchange *exchange,
                                                mainspring_text url,

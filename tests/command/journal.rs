@@ -21,7 +21,8 @@ pub(crate) struct Running(Option<Child>);
 
 impl Running {
     fn start(folder: &Path, words: &str) -> Self {
-        Self::of(Command::new(PROGRAM).arg("journal").args(words.split(' ')).arg(folder))
+        let mut command = Command::new(PROGRAM);
+        Self::of(command.env("TZ", "UTC").arg("journal").args(words.split(' ')).arg(folder))
     }
 
     pub(crate) fn of(command: &mut Command) -> Self {
@@ -478,4 +479,17 @@ fn append_refuses_a_packed_or_wide_file_unless_it_is_raw() {
     }
     assert_eq!(run(folder.path(), "cat", b"", 0).0, inputs.map(|it| it.0).concat());
     assert!(run(folder.path(), "append", b"a\0\n\0", 0).1.contains("line 1 has NUL bytes"));
+}
+
+#[test]
+fn a_time_without_a_zone_is_refused_outside_of_utc() {
+    let folder = tempfile::tempdir().unwrap();
+    run(folder.path(), "append", b"a\n", 0);
+    let since = |time| {
+        let mut cat = Command::new(PROGRAM);
+        cat.args(["journal", "cat", "--since", time]).arg(folder.path());
+        cat.env("TZ", "JST-9").output().unwrap()
+    };
+    assert_eq!(since("2001-01-01 9:30").status.code(), Some(2));
+    assert_eq!(since("2001-01-01 9:30 +0900").stdout, b"a\n");
 }

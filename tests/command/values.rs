@@ -61,7 +61,7 @@ fn each_option_answers_a_bad_value_with_what_to_give() {
                 }
                 // The command finds out whether these are good.
                 "FILE" | "DIR" | "PATH" | "NAME" | "URL" | "JSON" | "COMMAND" | "DATA"
-                | "PREFIX" => {
+                | "PREFIX" | "ORIGIN" => {
                     continue;
                 }
                 other => panic!(

@@ -123,7 +123,7 @@ fn a_peer_of_another_protocol_is_reported() {
 fn old_and_new_peers_are_served_when_no_descriptor_is_left() {
     let mut net = Net::new();
     let url = net.url("tcp");
-    let script = format!("ulimit -n 40; exec \"$0\" cat --rep -D pong --bind {url}");
+    let script = format!("ulimit -n 40; exec \"$0\" cat --rep -D pong --format no --bind {url}");
     let mut server = Process::of(Command::new("sh").args(["-c", &script, MAINSPRING]));
     let [mut old, mut new] = [(); 2].map(|()| net.socket::<Req>());
     let ask = |req: &mut Socket| req.send("ping").map(|()| expect(req, "pong")).unwrap();
@@ -143,7 +143,8 @@ fn a_pair_receives_while_its_send_waits() {
     let mut net = Net::new();
     let (mut pair, url, body) = (net.socket::<Pair>(), net.url("ipc"), "x".repeat(100_000));
     pair.bind(&url).unwrap();
-    let _cat = Process::start("cat", &format!("--pair -C 1000 --connect {url} -D {body}"));
+    let _cat =
+        Process::start("cat", &format!("--pair --format no -C 1000 --connect {url} -D {body}"));
     (0..100).for_each(|_| pair.send(&body).unwrap());
     (0..100).for_each(|_| expect(&mut pair, &body));
 }

@@ -172,10 +172,6 @@ fn nodes(builder: impl Fn() -> ExchangeBuilder) -> [(Node, Exchange); 2] {
     })
 }
 
-fn listen_open(exchange: &Exchange) -> WebsocketListener {
-    WebsocketListener::builder().open(Rights::all()).bind(exchange.clone(), FREE_PORT).unwrap()
-}
-
 #[test]
 fn a_listener_of_a_node_does_not_start_without_tokens() {
     let [(_home, exchange), _member] = nodes(Exchange::builder);

@@ -93,7 +93,7 @@ fn a_denial_above_a_router_ends_only_that_contract_of_its_client() {
     let root = Exchange::new();
     let listener = guarded(&root, [("router", Rights::none().observe(tag("room")))]);
     let (router, _upstream) = with_token("router", &listener);
-    let below = listen(&router);
+    let below = listen_open(&router);
     let (leaf, _connector) = client(below.url(), "leaf");
     keep_exposing(&root, 1);
 

@@ -24,6 +24,10 @@ pub(crate) fn listen(exchange: &Exchange) -> WebsocketListener {
     WebsocketListener::builder().bind(exchange.clone(), FREE_PORT).unwrap()
 }
 
+pub(crate) fn listen_open(exchange: &Exchange) -> WebsocketListener {
+    WebsocketListener::builder().open(Rights::all()).bind(exchange.clone(), FREE_PORT).unwrap()
+}
+
 /// A new exchange below a listener.
 pub(crate) fn client(url: &str, name: &str) -> (Exchange, WebsocketConnector) {
     client_with(WebsocketConnector::builder().name(name), url)

@@ -157,7 +157,7 @@ fn each_node_command_names_the_secret_file_that_it_has_reloaded() {
         "serve s -x cat",
         "observe 1",
         "expose 1",
-        "router -b ws://127.0.0.1:0",
+        "router --open -b ws://127.0.0.1:0",
     ] {
         let args = command.replacen(' ', " -v -l 127.0.0.1:0 --secret-file key ", 1);
         let command = Watched::start(&user, &args);

@@ -87,8 +87,8 @@ fn a_command_that_needs_its_reader_no_more_ends_with_0() {
         assert_eq!(command.code(), Some(0), "{args}");
     }
 
-    let mut silent =
-        ["route -o out", "cat --pull -X socket --recv-timeout 500ms"].map(|it| user.piped(it));
+    let silent = ["route -o out", "cat --pull --format no -X socket --recv-timeout 500ms"];
+    let mut silent = silent.map(|it| user.piped(it));
     silent.iter_mut().for_each(|command| drop(command.0.stdout.take()));
     assert!(silent.iter_mut().rev().all(|command| command.0.wait().unwrap().success()));
 }

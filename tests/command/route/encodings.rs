@@ -106,7 +106,6 @@ fn damaged_data_is_an_error_that_names_the_file() {
         (&gzip(text)[..20], "in: cannot be read as gzip"),
         (&[&gzip(text)[..20], &[0; 512]].concat(), "in: cannot be read as gzip"),
         (&[gzip(text), behind_zeros(512, CRLF)].concat(), "in: cannot be read as gzip"),
-        (&[&zstd(text)[..20], &[0; 512]].concat(), "in: cannot be read as zstd"),
         (&zstd(text)[..20], "in: cannot be read as zstd"),
         (&changed, "the checksum is wrong"),
         (b"\xff\xfea\0\n\0b", "in: cannot be read as UTF-16LE"),
@@ -115,6 +114,10 @@ fn damaged_data_is_an_error_that_names_the_file() {
         workspace.write("in", bytes);
         workspace.shell("route in").fails(1, message);
     }
+    // Here the zeros become text before the checksum is read.
+    workspace.write("in", [&zstd(text)[..20], &[0; 512]].concat());
+    workspace.shell("route in").fails(1, "in: is not text");
+    workspace.shell("route --encoding utf-8 in").fails(1, "in: cannot be read as zstd");
 }
 
 #[test]

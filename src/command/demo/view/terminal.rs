@@ -6,6 +6,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 
 use super::sampler::Sampler;
@@ -24,19 +25,20 @@ pub(crate) fn show_table(
     signals: &StopSignals,
     end: Instant,
 ) -> Result<(), Error> {
-    let shown = show_frames(&mut sampler, stop, signals, end);
-    // That fails only if the terminal is gone.
+    let mut terminal = ratatui::try_init().map_err(Error::Terminal)?;
+    let shown = show_frames(&mut terminal, &mut sampler, stop, signals, end);
+    // That fails only if the terminal is gone. The drop of `terminal` shows the cursor again.
     ratatui::try_restore().ok();
     shown.map_err(Error::Terminal)
 }
 
 fn show_frames(
+    terminal: &mut DefaultTerminal,
     sampler: &mut Sampler<'_>,
     stop: &StopFlag,
     signals: &StopSignals,
     end: Instant,
 ) -> io::Result<()> {
-    let mut terminal = ratatui::try_init()?;
     let mut next = Instant::now();
     loop {
         let sample = sampler.sample();
@@ -70,6 +72,7 @@ fn is_quit(event: &Event) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use ratatui::DefaultTerminal;
     use ratatui::crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
 
     use super::is_quit;
