@@ -32,7 +32,7 @@ const UNSAFE: &[&str] = &[
     "src/engine/lane/ring.rs",
     "src/engine/lane/state/cells.rs",
     "src/engine/lane/state/stamps.rs",
-    "src/engine/send/frame/region.rs",
+    "src/frame/region.rs",
     "src/engine/send/outbox/any_box.rs",
     "src/engine/slot/retired.rs",
     "src/engine/slot/shared_publisher.rs",

@@ -9,11 +9,13 @@
 //!
 //! In reading order:
 //!
+//! - [`error`]: why a claim fails.
 //! - [`region`]: the memory, and the counts that say which of it is in use. All unsafe code is here.
 //! - [`arena`]: which region serves a claim, and the public calls.
 //! - [`traits`]: what a frame has in common with a slice.
 
 mod arena;
+mod error;
 #[expect(
     unsafe_code,
     reason = "one thread writes a part of an allocation while others read the rest"
@@ -22,4 +24,5 @@ mod region;
 mod traits;
 
 pub use arena::{Arena, Claim};
+pub use error::ClaimError;
 pub use region::Frame;

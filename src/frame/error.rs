@@ -1,5 +1,7 @@
 //! The error of claiming bytes from an arena.
 
+use std::fmt;
+
 /// Why an [`Arena`](crate::Arena) has no bytes for a claim without allocating.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -17,9 +19,15 @@ pub enum ClaimError {
     },
 }
 
-impl_error! {
-    ClaimError {
-        Self::Full => "the arena is full: its frames are still in use",
-        Self::TooLong { len, max } => format_args!("a claim of {len} bytes is above the limit of {max}"),
+impl fmt::Display for ClaimError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Full => f.write_str("the arena is full: its frames are still in use"),
+            Self::TooLong { len, max } => {
+                write!(f, "a claim of {len} bytes is above the limit of {max}")
+            }
+        }
     }
 }
+
+impl std::error::Error for ClaimError {}

@@ -6,8 +6,8 @@
 use std::ops::{Deref, DerefMut};
 use std::{fmt, io, mem};
 
+use super::error::ClaimError;
 use super::region::{Frame, Region};
-use crate::engine::error::ClaimError;
 
 /// The capacity of [`Arena::new`].
 const CAPACITY: usize = 1 << 20;
