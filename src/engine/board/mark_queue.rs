@@ -90,7 +90,7 @@ pub(crate) enum Pending {
 #[derive(Default)]
 #[repr(C)]
 pub(crate) struct PendingMarks {
-    /// Also says whether there are places (`driver/places.rs`), so that a claim asks for both with one load.
+    /// Also says whether there are places (`driver/claims.rs`), so that a claim asks for both with one load.
     pending: AtomicU8,
     queue: Mutex<PendingQueue>,
 }

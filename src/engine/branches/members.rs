@@ -9,7 +9,7 @@
 //! ```
 //!
 //! A message that was sent after the join lies beyond its lane's tail, so the member gets it. A leave carries the tails
-//! in the same way, and its member ends where a new one would begin. `dispatcher/open_changes.rs` keeps that order.
+//! in the same way, and its member ends where a new one would begin. `dispatcher/topology.rs` keeps that order.
 
 use super::call;
 use crate::engine::board::{Recurring, Sent};

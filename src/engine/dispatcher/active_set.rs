@@ -28,10 +28,9 @@
 //!
 //! At most 262,144 sources of a shard can be idle. Each one beyond stays active.
 
-use super::source::{Phase, SourceState};
+use super::sources::{Phase, SourceState};
 use crate::engine::wait::ReadySet;
-use crate::sync::DenseSlab;
-use crate::sync::shrink_list;
+use crate::sync::{DenseSlab, shrink_list};
 
 /// So many sources of a shard never become idle. Most shards have no more, and need no ready set.
 const ALWAYS_ACTIVE: usize = 4;

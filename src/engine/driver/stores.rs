@@ -4,7 +4,6 @@ use std::sync::Weak;
 
 use parking_lot::Mutex;
 
-use super::Shard;
 use crate::engine::clock::Seq;
 use crate::sync::Count;
 
@@ -29,14 +28,5 @@ impl Stores {
     #[cold]
     pub(crate) fn report_loss(&self, seq: Seq) {
         self.listeners.lock().iter().filter_map(Weak::upgrade).for_each(|listener| listener(seq));
-    }
-}
-
-impl Shard {
-    /// Moves the clock to `seq`, if the engine has assigned no number yet.
-    pub(crate) fn start_after_if_unused(&self, seq: Seq) {
-        if self.clock().claim_first_up_to(seq.get()) {
-            self.run_deferred(self.finish_claim(Some(seq)));
-        }
     }
 }

@@ -1,9 +1,9 @@
 //! A lane with both of its ends in one value, for tests.
 
-use super::close::ClosingFlag;
 use super::consumer::Consumer;
 use super::producer::Producer;
 use super::ring::Lane;
+use super::state::ClosingFlag;
 use crate::engine::clock::Seq;
 use crate::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The memberships that a skipping member has left, and what it keeps of them. [`skipping`](super::skipping) has the
+//! The memberships that a skipping member has left, and what it keeps of them. `mod.rs` has the
 //! rules.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -1,29 +1,25 @@
 //! `SharedReceiver`: one receiver for several threads, a work queue.
 //!
-//! [`state`] has the calls that wait and their messages, and [`work_queue`] hands out those that a [`look`] finds.
-//! [`future`] and [`batch`] have the calls of a task, and those for many messages.
+//! [`work_queue`] has the calls that wait, and hands messages out to them.
 
-mod batch;
-mod future;
-mod look;
-mod state;
 mod work_queue;
 
-pub use future::SharedReceiving;
-
 use std::fmt;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
+
+use futures_core::Stream;
 
 use super::endpoint::Jobs;
 use super::{Address, Receiver};
 use crate::engine::clock::Seq;
+use crate::engine::driver::TaskWait;
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
 use crate::engine::lane::Worker;
 use crate::engine::wait::Deadline;
-use crate::sync::Arc;
-use future::TaskCall;
-use state::{CallKind, HasOutcome, Outcome, RecvCall};
-use work_queue::{WorkQueue, to_outcome};
+use crate::sync::{Arc, ThreadBudget, cooperative};
+use work_queue::{CallKind, HasOutcome, Outcome, RecvCall, WorkQueue, to_outcome};
 
 /// Receives for several threads or tasks, by `&self`: each message goes to one of them.
 ///
@@ -395,5 +391,445 @@ impl<T: Send + 'static> Iterator for SharedMessages<'_, T> {
 
     fn next(&mut self) -> Option<Self::Item> {
         self.receiver.recv().ok()
+    }
+}
+
+// ---------------------------------------------------------------------------------------------------------------------
+// How a task receives from a shared receiver: by the future `SharedReceiving`, or by the receiver as a `Stream`.
+
+/// Receives one message as a task. [`SharedReceiver::recv_async`] returns it.
+///
+/// # Cancel safety
+///
+/// Safe: if the future is dropped, another call gets the message at once.
+///
+/// That also holds for a future that is forgotten ([`std::mem::forget`]), or is kept and not polled again, but only
+/// after a delay. While other calls find no message, the future has between 250 and 500 ms to take the message for
+/// which it was woken. After that another call gets the message, and the future waits for a later one. The timer for
+/// this runs on a thread of the process, `mainspring-timer`, which ends after a second without a timer.
+#[must_use = "futures do nothing unless they are polled"]
+pub struct SharedReceiving<'a, T: Send + 'static> {
+    receiver: &'a SharedReceiver<T>,
+    call: TaskCall<T>,
+}
+
+/// The call of a task, from one poll to the next.
+struct TaskCall<T> {
+    /// The task was polled, and so has asked for a message.
+    has_begun: bool,
+    /// After the first poll, if there was no message or the task has yielded.
+    queued: Option<Arc<RecvCall<T>>>,
+    task_wait: TaskWait,
+    budget: ThreadBudget,
+}
+
+impl<'a, T: Send + 'static> SharedReceiving<'a, T> {
+    #[inline]
+    fn new(receiver: &'a SharedReceiver<T>) -> Self {
+        Self { receiver, call: TaskCall::new() }
+    }
+}
+
+// No field is ever pinned.
+impl<T: Send + 'static> Unpin for SharedReceiving<'_, T> {}
+
+impl<T: Send + 'static> Future for SharedReceiving<'_, T> {
+    type Output = Result<(Seq, T), RecvError>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let Self { receiver, call } = self.get_mut();
+        call.poll(receiver, cx)
+    }
+}
+
+impl<T: Send + 'static> Stream for SharedReceiver<T> {
+    type Item = (Seq, T);
+
+    /// The next message for this handle; `None` when the receiver has closed.
+    ///
+    /// A pending stream keeps its place among the calls, also if the future of `next()` is dropped. The next call of
+    /// this handle, in any form, gets the message for that place. Until then the message is delayed,
+    /// [as by a forgotten future](SharedReceiving#cancel-safety). So in a `select!` whose other branches take long, use
+    /// [`recv_async`](Self::recv_async).
+    ///
+    /// ```
+    /// # smol::block_on(async {
+    /// use smol::stream::StreamExt;
+    /// let (mut tx, rx) = mainspring::Engine::new().channel();
+    /// tx.send_batch([1, 2, 3]).unwrap();
+    /// drop(tx);
+    /// assert_eq!(rx.into_shared().fold(0, |sum, (_, job)| sum + job).await, 6);
+    /// # })
+    /// ```
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<(Seq, T)>> {
+        let receiver = self.get_mut();
+        let mut call = receiver.stream.take().unwrap_or_else(|| Box::new(TaskCall::new()));
+        // Another call of this handle may have begun a job since the last poll.
+        call.has_begun = false;
+        let received = call.poll(receiver, cx);
+        receiver.stream = Some(call);
+        received.map(Result::ok)
+    }
+}
+
+impl<T: Send + 'static> TaskCall<T> {
+    #[inline]
+    fn new() -> Self {
+        let (task_wait, budget) = (TaskWait::default(), ThreadBudget::default());
+        Self { has_begun: false, queued: None, task_wait, budget }
+    }
+
+    #[inline(always)]
+    fn poll(
+        &mut self,
+        receiver: &SharedReceiver<T>,
+        cx: &Context<'_>,
+    ) -> Poll<Result<(Seq, T), RecvError>> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            receiver.finish_job();
+        }
+        let received = ready!(self.poll_message(receiver, cx));
+        self.budget.spend();
+        self.has_begun = false;
+        Poll::Ready(received.inspect(|(seq, _)| receiver.begin_job(*seq, CallKind::Task)))
+    }
+
+    #[inline(always)]
+    fn poll_message(
+        &mut self,
+        receiver: &SharedReceiver<T>,
+        cx: &Context<'_>,
+    ) -> Poll<Result<(Seq, T), RecvError>> {
+        let Self { queued: call, task_wait, budget, .. } = self;
+        let queue = &receiver.queue;
+        if budget.poll_proceed(cx).is_pending() {
+            // The call takes its place before the task yields. Otherwise later calls would pass it.
+            let ahead = receiver.overtake_stream(CallKind::Task);
+            *call = Some(ahead.unwrap_or_else(|| queue.enqueue(CallKind::Task)));
+            return Poll::Pending;
+        }
+        loop {
+            let waiting = match call {
+                Some(waiting) => waiting,
+                None => match receiver.call(CallKind::Task) {
+                    Ok(outcome) => return Poll::Ready(outcome.map_err(|_| RecvError::Closed)),
+                    Err(waiting) => call.insert(waiting),
+                },
+            };
+            ready!(queue.address.shard.poll(&mut HasOutcome(waiting), task_wait, cx)).ok();
+            let waited = call.take().expect("it was there above");
+            match queue.accept(&waited) {
+                Err(TryRecvError::Empty) => {}
+                outcome => return Poll::Ready(outcome.map_err(|_| RecvError::Closed)),
+            }
+        }
+    }
+
+    /// Ends the call. Another one gets the message that this one was offered.
+    #[inline]
+    fn abandon(&mut self, queue: &Arc<WorkQueue<T>>) {
+        self.queued.take().inspect(|call| queue.abandon(call));
+    }
+}
+
+impl<T: Send + 'static> Drop for SharedReceiving<'_, T> {
+    fn drop(&mut self) {
+        self.call.abandon(&self.receiver.queue);
+    }
+}
+
+impl<T: Send + 'static> fmt::Debug for SharedReceiving<'_, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SharedReceiving")
+            .field("waits", &self.call.queued.is_some())
+            .finish_non_exhaustive()
+    }
+}
+
+// ---------------------------------------------------------------------------------------------------------------------
+// The batches of a shared receiver: one message as in any call, and then those that no other call waits for.
+
+impl<T: Send + 'static> SharedReceiver<T> {
+    /// Waits for a message, then passes it and the messages behind it, up to `max`, to `f`. Returns how many.
+    ///
+    /// Other handles receive while `f` runs. The batch ends when there is no message, or another call waits for the
+    /// next.
+    ///
+    /// ```
+    /// let (mut tx, rx) = mainspring::Engine::new().channel();
+    /// let rx = rx.into_shared();
+    /// tx.send_batch([1, 2, 3])?;
+    /// assert_eq!(rx.handle_batch(2, |_, row| println!("{row}"))?, 2);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until there is a message for this call, or the receiver closes.
+    ///
+    /// # Errors
+    ///
+    /// [`Closed`](RecvError::Closed) if no message will come.
+    ///
+    /// # Panics
+    ///
+    /// If `f` panics. The message that `f` was given has been received; the next messages have not.
+    pub fn handle_batch(&self, max: usize, f: impl FnMut(Seq, T)) -> Result<usize, RecvError> {
+        Ok(if max == 0 { 0 } else { self.take_batch(self.recv()?, max, CallKind::Thread, f) })
+    }
+
+    /// Passes the messages that are there now, up to `max`, to `f`. Returns how many.
+    ///
+    /// ```
+    /// let (mut tx, rx) = mainspring::Engine::new().channel();
+    /// let rx = rx.into_shared();
+    /// tx.send_batch([1, 2, 3])?;
+    /// assert_eq!(rx.try_handle_batch(100, |_, row| println!("{row}"))?, 3);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Does not wait for a message. Can wait for what [`try_recv`](Self::try_recv) waits for.
+    ///
+    /// # Errors
+    ///
+    /// [`Empty`](TryRecvError::Empty) if there is no message now, [`Closed`](TryRecvError::Closed) if none will come.
+    ///
+    /// # Panics
+    ///
+    /// If `f` panics. The message that `f` was given has been received; the next messages have not.
+    pub fn try_handle_batch(
+        &self,
+        max: usize,
+        f: impl FnMut(Seq, T),
+    ) -> Result<usize, TryRecvError> {
+        Ok(if max == 0 { 0 } else { self.take_batch(self.try_recv()?, max, CallKind::Try, f) })
+    }
+
+    /// Waits for a message, but no longer than `timeout`; then passes it and those behind it, up to `max`, to `f`.
+    ///
+    /// Returns how many. The call does not wait for a full batch.
+    ///
+    /// A message counts as handled when `f` returns.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// let (mut tx, rx) = mainspring::Engine::new().channel();
+    /// let rx = rx.into_shared();
+    /// tx.send_batch([1, 2, 3])?;
+    /// let (write, timeout) = (|_, row| println!("{row}"), Duration::from_millis(1));
+    /// assert_eq!(rx.handle_batch_timeout(100, timeout, write)?, 3);
+    /// assert!(rx.handle_batch_timeout(100, timeout, write).unwrap_err().is_timeout());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until a message comes, the receiver closes, or the time is up.
+    ///
+    /// # Errors
+    ///
+    /// [`Timeout`](RecvTimeoutError::Timeout) if no message came in time, and [`Closed`](RecvTimeoutError::Closed) if
+    /// none will come.
+    ///
+    /// # Panics
+    ///
+    /// If `f` panics. The message that `f` was given has been received; the next messages have not.
+    pub fn handle_batch_timeout(
+        &self,
+        max: usize,
+        timeout: Duration,
+        f: impl FnMut(Seq, T),
+    ) -> Result<usize, RecvTimeoutError> {
+        if max == 0 {
+            return Ok(0);
+        }
+        Ok(self.take_batch(self.recv_timeout(timeout)?, max, CallKind::Thread, f))
+    }
+
+    /// Waits as a task for a message, then passes it and the messages behind it, up to `max`, to `f`. Returns how many.
+    ///
+    /// ```
+    /// # smol::block_on(async {
+    /// let (mut tx, rx) = mainspring::Engine::new().channel();
+    /// let rx = rx.into_shared();
+    /// tx.send_batch([1, 2, 3])?;
+    /// assert_eq!(rx.handle_batch_async(100, |_, row| println!("{row}")).await?, 3);
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: a future that is dropped before it is ready has received nothing.
+    ///
+    /// # Errors
+    ///
+    /// [`Closed`](RecvError::Closed) if no message will come.
+    ///
+    /// # Panics
+    ///
+    /// If `f` panics. The message that `f` was given has been received; the next messages have not.
+    pub async fn handle_batch_async(
+        &self,
+        max: usize,
+        f: impl FnMut(Seq, T),
+    ) -> Result<usize, RecvError> {
+        if max == 0 {
+            return cooperative(async { Ok(0) }).await;
+        }
+        Ok(self.take_batch(self.recv_async().await?, max, CallKind::Task, f))
+    }
+
+    /// Waits for a message, then appends it and the messages behind it, up to `max`, to `batch`. Returns how many.
+    ///
+    /// The jobs are finished at this worker's next call that receives, or at [`handled`](Self::handled). The batch ends
+    /// when there is no message, or another call waits for the next.
+    ///
+    /// ```
+    /// let (mut tx, rx) = mainspring::Engine::new().channel();
+    /// let (rx, mut rows) = (rx.into_shared(), Vec::new());
+    /// tx.send_batch([1, 2, 3])?;
+    /// assert_eq!(rx.recv_batch(2, &mut rows)?, 2);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until there is a message for this call, or the receiver closes.
+    ///
+    /// # Errors
+    ///
+    /// [`Closed`](RecvError::Closed) if no message will come.
+    pub fn recv_batch(&self, max: usize, batch: &mut Vec<(Seq, T)>) -> Result<usize, RecvError> {
+        Ok(if max == 0 { 0 } else { self.collect(self.recv()?, max, CallKind::Thread, batch) })
+    }
+
+    /// Appends the messages that are there now, up to `max`, to `batch`. Returns how many.
+    ///
+    /// The jobs are finished at this worker's next call that receives, or at [`handled`](Self::handled).
+    ///
+    /// # Blocking
+    ///
+    /// Does not wait for a message. Can wait for what [`try_recv`](Self::try_recv) waits for.
+    ///
+    /// # Errors
+    ///
+    /// [`Empty`](TryRecvError::Empty) if there is no message now, [`Closed`](TryRecvError::Closed) if none will come.
+    pub fn try_recv_batch(
+        &self,
+        max: usize,
+        batch: &mut Vec<(Seq, T)>,
+    ) -> Result<usize, TryRecvError> {
+        Ok(if max == 0 { 0 } else { self.collect(self.try_recv()?, max, CallKind::Try, batch) })
+    }
+
+    /// Waits for a message, but no longer than `timeout`; then appends it and those behind it, up to `max`, to `batch`.
+    ///
+    /// Returns how many. The jobs are finished at this worker's next call that receives, or at
+    /// [`handled`](Self::handled).
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until a message comes, the receiver closes, or the time is up.
+    ///
+    /// # Errors
+    ///
+    /// [`Timeout`](RecvTimeoutError::Timeout) if no message came in time, and [`Closed`](RecvTimeoutError::Closed) if
+    /// none will come.
+    pub fn recv_batch_timeout(
+        &self,
+        max: usize,
+        timeout: Duration,
+        batch: &mut Vec<(Seq, T)>,
+    ) -> Result<usize, RecvTimeoutError> {
+        if max == 0 {
+            return Ok(0);
+        }
+        Ok(self.collect(self.recv_timeout(timeout)?, max, CallKind::Thread, batch))
+    }
+
+    /// Waits as a task for a message, then appends it and the messages behind it, up to `max`, to `batch`.
+    ///
+    /// Returns how many. The jobs are finished at this worker's next call that receives, or at
+    /// [`handled`](Self::handled).
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: a future that is dropped before it is ready has received nothing.
+    ///
+    /// # Errors
+    ///
+    /// [`Closed`](RecvError::Closed) if no message will come.
+    pub async fn recv_batch_async(
+        &self,
+        max: usize,
+        batch: &mut Vec<(Seq, T)>,
+    ) -> Result<usize, RecvError> {
+        if max == 0 {
+            return cooperative(async { Ok(0) }).await;
+        }
+        Ok(self.collect(self.recv_async().await?, max, CallKind::Task, batch))
+    }
+
+    /// Appends `first` to `batch`, and then the messages that need no wait. Returns how many.
+    fn collect(
+        &self,
+        first: (Seq, T),
+        max: usize,
+        kind: CallKind,
+        batch: &mut Vec<(Seq, T)>,
+    ) -> usize {
+        let (first_seq, before) = (first.0, batch.len());
+        batch.push(first);
+        while batch.len() - before < max
+            && let Some((seq, value)) = self.take_at_once()
+        {
+            self.begin_job_of_batch(seq, first_seq, kind);
+            batch.push((seq, value));
+        }
+        batch.len() - before
+    }
+
+    /// Passes `first` to `f`, and then the messages that need no wait. Returns how many.
+    fn take_batch(
+        &self,
+        first: (Seq, T),
+        max: usize,
+        kind: CallKind,
+        mut f: impl FnMut(Seq, T),
+    ) -> usize {
+        let mut handle = |seq, value| {
+            f(seq, value);
+            if let Some((jobs, _)) = self.as_worker() {
+                jobs.end(&self.queue.address.shard, seq, super::Outcome::Handled);
+            }
+        };
+        handle(first.0, first.1);
+        let mut taken = 1;
+        while taken < max
+            && let Some((seq, value)) = self.take_at_once()
+        {
+            self.finish_job();
+            self.begin_job(seq, kind);
+            handle(seq, value);
+            taken += 1;
+        }
+        taken
+    }
+
+    /// Takes a message if that needs no wait: first the one that this handle's stream was offered.
+    #[inline(always)]
+    fn take_at_once(&self) -> Option<(Seq, T)> {
+        if let Some(stream) = self.stream_call() {
+            if !stream.has_outcome() {
+                return None;
+            }
+            if let Some(call) = self.queue.overtake(stream, CallKind::Try) {
+                return to_outcome(call.take_outcome()).ok();
+            }
+        }
+        self.queue.take_at_once()
     }
 }

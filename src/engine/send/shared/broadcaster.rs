@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::future::{SharedSending, SharedStamping};
 use super::handle::SharedLane;
-use super::owner::LaneOwner;
-use super::permit::SharedPermit;
+use super::sender::SharedPermit;
 use super::slots::Slots;
+use super::state::LaneOwner;
 use crate::engine::clock::Seq;
 use crate::engine::error::{SendBatchError, SendError, SendTimeoutError, TrySendError};
 use crate::engine::event::Source;

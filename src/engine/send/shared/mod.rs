@@ -30,27 +30,19 @@
 //!
 //! In reading order:
 //!
-//! - [`owner`], [`request`], [`state`], [`queue`]: the lane, the calls that wait, their lock, and the flush.
-//! - [`queued`], [`future`]: how a thread and a task wait in the queue.
-//! - [`slots`], [`batch`], [`handle`]: reserving, batches, and all that the two handles share.
-//! - [`sender`], [`weak`], [`permit`], [`broadcaster`]: the public types.
+//! - [`state`], [`queue`]: the lane, the calls that wait, their lock, the flush, and how a thread waits.
+//! - [`future`]: how a task waits in the queue.
+//! - [`slots`], [`handle`]: reserving, batches, and all that the two handles share.
+//! - [`sender`], [`broadcaster`]: the public types.
 
-mod batch;
 mod broadcaster;
 mod future;
 mod handle;
-mod owner;
-mod permit;
 mod queue;
-mod queued;
-mod request;
 mod sender;
 mod slots;
 mod state;
-mod weak;
 
 pub use broadcaster::SharedBroadcaster;
 pub use future::{SharedSending, SharedStamping};
-pub use permit::{OwnedPermit, PermitIterator, SharedPermit};
-pub use sender::SharedSender;
-pub use weak::WeakSender;
+pub use sender::{OwnedPermit, PermitIterator, SharedPermit, SharedSender, WeakSender};

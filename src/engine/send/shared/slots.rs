@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::task::{Context, Poll, Waker};
 
 use super::queue::{Locked, Place, SharedQueue};
-use super::request::{Effects, Request};
+use super::state::{Effects, Request};
 use crate::engine::driver::{TaskWait, Unfinished};
 use crate::engine::error::{Reason, SendError, TrySendError};
 use crate::engine::lane::Producer;

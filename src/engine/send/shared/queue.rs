@@ -1,30 +1,30 @@
 //! The queue in front of a shared lane: how a call enters it, how it is flushed, and how a call learns its outcome.
 //!
-//! A waker that finds the queue locked leaves the flush to the holder: see [`locked`].
-
-mod locked;
-
-pub(super) use locked::Locked;
+//! A waker that finds the queue locked leaves the flush to the holder: see [`Locked`].
 
 use std::mem;
-use std::task::{Wake, Waker};
+use std::ops::{Deref, DerefMut};
+use std::task::{Context, Poll, Wake, Waker};
 
-use super::owner::LaneOwner;
-use super::request::{Effects, Request};
-use super::state::{Outcome, QueueState};
+use super::state::{Effects, LaneOwner, Outcome, QueueState, Request};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Numbering, Policy, Shard};
+use crate::engine::driver::{
+    Backpressure, Condition, Numbering, Policy, Shard, TaskWait, Unfinished,
+};
 use crate::engine::error::SendError;
 use crate::engine::event::Source;
 use crate::engine::lane::{LaneState, ORDERED, WAKE_FLAGS};
+use crate::engine::send::lane_protocol::LOOKS_FOR_HALF;
 use crate::engine::send::no_receiver::WatchedQueue;
 use crate::engine::send::sender::source_of;
 use crate::engine::send::stamping::{Stamped, TriedStamp};
 use crate::engine::send::writer::Writer;
-use crate::engine::wait::CombiningLock;
+use crate::engine::wait::{CombiningLock, Deadline, Parker};
 use crate::sync::Ordering::Relaxed;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
-use crate::sync::{Arc, Count, LineAligned, SpinLock, drop_catching, resume_panic, wake_task};
+use crate::sync::{
+    Arc, Count, LineAligned, SpinGuard, SpinLock, drop_catching, resume_panic, wake_task,
+};
 
 /// A shared lane and its queue. See the [folder's documentation](super).
 ///
@@ -434,7 +434,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Has the outcome of a call wake this waker. False if the call has its outcome already.
-    pub(super) fn register(self: &Arc<Self>, place: &Place, waker: Waker) -> bool {
+    fn register(self: &Arc<Self>, place: &Place, waker: Waker) -> bool {
         let mut other = Some(waker);
         let mut state = self.lock();
         let waits = state.waker_of(place.number).map(|own| mem::swap(own, &mut other)).is_some();
@@ -444,7 +444,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Calls `end` under the lock, for a call that needs its waker no more.
-    pub(super) fn end_call<R>(
+    fn end_call<R>(
         self: &Arc<Self>,
         place: &Place,
         end: impl FnOnce(&mut QueueState<T>, u64) -> R,
@@ -465,7 +465,7 @@ impl<T: Send + 'static> SharedQueue<T> {
 
     /// Whether a call has its outcome.
     #[inline]
-    pub(super) fn has_outcome(self: &Arc<Self>, place: &Place) -> bool {
+    fn has_outcome(self: &Arc<Self>, place: &Place) -> bool {
         // Relaxed: the outcome itself is taken under the lock. A call that was woken, or has registered too late, has
         // synchronised with the flush.
         let is_served = self.flushes.served.load(Relaxed) >= place.number;
@@ -557,5 +557,180 @@ impl<T: Send + 'static> WatchedQueue for Arc<SharedQueue<T>> {
     fn remove_watcher(&self, id: u64) {
         let waker = self.lock().remove_watcher(id);
         drop(waker);
+    }
+}
+
+// ---------------------------------------------------------------------------------------------------------------------
+// The lock of a shared lane's queue. A thread that is suspended while it holds the lock does not stop the receiver.
+//
+// ```text
+//   waker                                   holder
+//     finds the lock held                     releases the lock
+//     sets `is_flush_left`                    fence
+//     fence                                   is the flag set? → flushes
+//     tries the lock once more → flushes
+// ```
+//
+// Either the holder sees the flag, or the waker finds the lock free, or held by a later holder.
+//
+// A holder that leaves no call waiting skips its part, since a flush would find nothing to do. So a send to a lane
+// with free slots takes one locked instruction.
+
+/// The locked state of a queue.
+pub(super) struct Locked<'a, T: Send + 'static> {
+    state: SpinGuard<'a, QueueState<T>>,
+    /// Dropped after the lock is released.
+    flush: FlushIfLeft<'a, T>,
+}
+
+/// None if no flush can be necessary.
+struct FlushIfLeft<'a, T: Send + 'static>(Option<&'a Arc<SharedQueue<T>>>);
+
+impl<T: Send + 'static> SharedQueue<T> {
+    #[inline(always)]
+    pub(super) fn lock(self: &Arc<Self>) -> Locked<'_, T> {
+        Locked { state: self.state.lock(), flush: FlushIfLeft(Some(self)) }
+    }
+
+    /// Takes the lock for a flush. None if the holder of the lock flushes instead.
+    fn lock_or_leave_flush(self: &Arc<Self>) -> Option<Locked<'_, T>> {
+        let leave = || {
+            // Relaxed: the fence orders it. The flush passes through the flusher's lock, which the caller has held.
+            self.is_flush_left.swap(true, Relaxed);
+            // Pairs with the fence of the holder.
+            fence_after_write!("queue.leave.fence");
+            self.state.try_lock()
+        };
+        let state = self.state.try_lock().or_else(leave)?;
+        Some(Locked { state, flush: FlushIfLeft(Some(self)) })
+    }
+
+    /// Flushes if a waker has left that to the caller, which has just released the lock.
+    #[inline(never)]
+    fn take_over_flush(self: &Arc<Self>) {
+        // Pairs with the fence of the waker.
+        fence!("queue.unlock.fence", SeqCst);
+        // Relaxed, both: the fences order them.
+        if self.is_flush_left.load(Relaxed) && self.is_flush_left.swap(false, Relaxed) {
+            self.flush(None);
+        }
+    }
+}
+
+impl<T: Send + 'static> Drop for Locked<'_, T> {
+    #[inline(always)]
+    fn drop(&mut self) {
+        self.flush.0.take_if(|_| !self.state.has_waiters());
+    }
+}
+
+impl<T: Send + 'static> Drop for FlushIfLeft<'_, T> {
+    #[inline(always)]
+    fn drop(&mut self) {
+        if let Some(queue) = self.0 {
+            queue.take_over_flush();
+        }
+    }
+}
+
+impl<T: Send + 'static> Deref for Locked<'_, T> {
+    type Target = QueueState<T>;
+
+    #[inline(always)]
+    fn deref(&self) -> &QueueState<T> {
+        &self.state
+    }
+}
+
+impl<T: Send + 'static> DerefMut for Locked<'_, T> {
+    #[inline(always)]
+    fn deref_mut(&mut self) -> &mut QueueState<T> {
+        &mut self.state
+    }
+}
+
+// ---------------------------------------------------------------------------------------------------------------------
+// The wait of a call that is in the queue.
+
+/// A queued call has its outcome. The thread that flushes the queue publishes it, and wakes the call.
+struct QueuedSend<'a, T: Send + 'static> {
+    queue: &'a Arc<SharedQueue<T>>,
+    place: &'a Place,
+}
+
+impl<T: Send + 'static> SharedQueue<T> {
+    /// Blocks the thread until a call has its outcome. Fails if the time is up, or the engine is closed.
+    #[inline]
+    pub(super) fn wait(
+        self: &Arc<Self>,
+        place: &Place,
+        deadline: Option<Deadline>,
+    ) -> Result<(), Unfinished> {
+        self.shard().wait(&mut QueuedSend { queue: self, place }, deadline)
+    }
+
+    /// Whether a task that has left its waker in the queue needs no other step of a wait.
+    pub(super) fn is_left_to_queue(
+        self: &Arc<Self>,
+        place: &Place,
+        task_wait: &mut TaskWait,
+    ) -> bool {
+        self.shard().leaves_task_to_queue(&QueuedSend { queue: self, place }, task_wait)
+    }
+
+    /// Is ready when a call has its outcome. Fails if the engine is closed.
+    #[inline(always)]
+    pub(super) fn poll(
+        self: &Arc<Self>,
+        place: &Place,
+        task_wait: &mut TaskWait,
+        cx: &Context<'_>,
+    ) -> Poll<Result<(), Unfinished>> {
+        let mut queued = QueuedSend { queue: self, place };
+        if !self.shard().leaves_task_to_queue(&queued, task_wait) {
+            self.shard().poll(&mut queued, task_wait, cx)
+        } else if !queued.look() && self.register(place, cx.waker().clone()) {
+            Poll::Pending
+        } else {
+            Poll::Ready(Ok(()))
+        }
+    }
+}
+
+impl<T: Send + 'static> Condition for QueuedSend<'_, T> {
+    fn policy(&self) -> Policy {
+        // The queue waits for the free slots, and the call for its turn.
+        let turn = Policy { is_locked: true, ..Policy::free_slots(true) };
+        if self.place.needs_seq { Policy::OWN_SEQ } else { turn }
+    }
+
+    fn look(&mut self) -> bool {
+        self.queue.has_outcome(self.place)
+    }
+
+    /// At first, half of the lane must be free, too. Otherwise the caller's next value would be queued again.
+    fn look_while_spinning(&mut self, nth: u32) -> bool {
+        let SharedQueue { lane, capacity, .. } = &**self.queue;
+        let lingers = nth <= LOOKS_FOR_HALF && self.place.is_lane_full;
+        self.look() && !(lingers && lane.depth() > capacity.div_ceil(2))
+    }
+
+    fn numbering(&self) -> Numbering<'_> {
+        Numbering::of_writer(&self.queue.lane)
+    }
+
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
+        self.queue.register(self.place, parker.waker());
+        false
+    }
+
+    fn backpressure(&self) -> Option<&dyn Backpressure> {
+        self.place.is_lane_full.then_some(self)
+    }
+}
+
+impl<T: Send + 'static> Backpressure for QueuedSend<'_, T> {
+    fn for_each_full(&self, visit: &mut dyn FnMut(&LaneState)) {
+        visit(&self.queue.lane);
     }
 }

@@ -6,21 +6,18 @@
 //! The producer *looks* at the head again when its [ring](super::growth) seems full, and at the end of a piece. Each
 //! look takes a cache line from the receiver. So a sender that finds its lane nearly full spins for a moment: if it
 //! looked again at once, it would keep the lane full.
-//!
-//! [`take_back`] has what becomes of the messages of a closed lane. [`broadcast`] has what only the lane of a group
-//! needs.
 
-mod broadcast;
-mod take_back;
+use std::mem::needs_drop;
+use std::ops::Range;
 
-use super::backlog::Demand;
-use super::close::ClosingFlag;
+use super::backlog::{Cursor, Demand, GroupLane, Holder};
 use super::growth::Rings;
 use super::keys::Keys;
-use super::ring::{Lane, LaneRef, Memory};
-use super::state::LaneState;
-use crate::sync::{Arc, Local, PAGE_LEN, UnsafeCell, prefetch_to_write};
-use broadcast::GroupEnd;
+use super::ring::{Lane, LaneRef, Memory, read_exclusive};
+use super::state::{ClosingFlag, LaneState, UnreadMessages};
+use crate::sync::{
+    Arc, Local, PAGE_LEN, UnsafeCell, drop_catching, prefetch_to_write, resume_panic,
+};
 
 /// A writer fetches its slots so many bytes ahead, if it stamps or its messages are large.
 const WRITE_AHEAD_LEN: usize = 128;
@@ -362,5 +359,257 @@ impl<T> Producer<T> {
             }
         }
         self
+    }
+}
+
+// ---------------------------------------------------------------------------------------------------------------------
+// What only the producer of a group's lane does: it drops the messages that all members have passed.
+//
+// No member frees a slot of such a lane (I4). The producer does so in each look. If its messages have destructors, it
+// also looks every few messages, and before each message to a group without members.
+
+/// Old broadcasts are dropped after so many further ones. A look reads each member, so a large group has fewer.
+const SENDS_PER_LOOK_MIN: u64 = 32;
+const MEMBERS_PER_SEND: u64 = 2;
+
+/// What the producer of a group's lane has beyond the others.
+struct GroupEnd {
+    lane: GroupLane,
+    holder: Option<Holder>,
+    /// Old messages are dropped before their slots are needed.
+    drops_early: bool,
+    /// The tail at the last look.
+    looked_at: u64,
+}
+
+impl<T> Producer<T> {
+    /// Makes this the write end of a group's lane.
+    pub(crate) fn in_group(self, lane: GroupLane) -> Self {
+        let group = GroupEnd { lane, holder: None, drops_early: true, looked_at: 0 };
+        Self { group: Some(Box::new(group)), ..self }
+    }
+
+    /// Returns the lane's place in its group.
+    pub(crate) fn group_lane(&self) -> Option<&GroupLane> {
+        self.group.as_ref().map(|group| &group.lane)
+    }
+
+    /// Whether a pass can free slots: in the lane of a broadcaster, a slot is free after its message has its sequence
+    /// number.
+    pub(crate) fn needs_pass(&self) -> bool {
+        self.group.is_some() && self.state().assigned() < self.tail
+    }
+
+    /// Returns the member that is furthest behind, and its head.
+    pub(crate) fn slowest(&self) -> Option<(Arc<Cursor>, u64)> {
+        self.group_lane()?.with_slowest(|cursor, head| (cursor.clone(), head))
+    }
+
+    /// Returns how many messages the slowest member has yet to read.
+    pub(crate) fn max_lag(&self) -> u64 {
+        let head = self.group_lane().and_then(|lane| lane.with_slowest(|_, head| head));
+        head.map_or(0, |head| self.tail.saturating_sub(head))
+    }
+
+    #[inline(always)]
+    fn group_that_drops_early(&self) -> Option<&GroupEnd> {
+        self.group.as_deref().filter(|group| needs_drop::<T>() && group.drops_early)
+    }
+
+    /// Whether the last message has to be dropped before the next one, since the group has no member.
+    #[inline(always)]
+    fn is_unheard(&self) -> bool {
+        self.group_that_drops_early()
+            .is_some_and(|it| it.lane.backlog.current_members() == 0 && it.looked_at != self.tail)
+    }
+
+    /// [Reads](Self::find_free_slot) how far the receivers have come, for a caller that holds a lock. The messages that
+    /// all members have passed go to `old`, since their destructors are user code.
+    ///
+    /// A lane whose free slots are all `reserved` counts as full.
+    pub(crate) fn find_free_slot_locked(&mut self, reserved: u64, old: &mut Vec<T>) {
+        self.look(self.demand(reserved), Some(old));
+    }
+
+    /// Looks for free slots, and has no skipping member lose a message for that.
+    fn look_without_skip(&mut self) -> bool {
+        self.look(if self.free_slots() > 0 { Demand::Low } else { Demand::Passed }, None)
+    }
+
+    /// Returns how urgently the producer needs slots, if permits have `reserved` some of them.
+    fn demand(&self, reserved: u64) -> Demand {
+        if self.limit == 0 || self.free_slots() > reserved {
+            return Demand::Low;
+        }
+        // The tail is below the limit if permits have the last slots.
+        Demand::Slot {
+            position: self.known_head(),
+            skip_to: self.tail.min(self.limit - self.capacity / 2),
+        }
+    }
+
+    /// Has old messages stay until their slots are needed, so that a send makes no look of its own for them.
+    fn keep_old_messages(&mut self) {
+        self.group.iter_mut().for_each(|group| group.drops_early = false);
+    }
+
+    /// Has the next look come within a few messages, if it has old messages to drop.
+    #[inline(always)]
+    fn look_sooner_for_destructors(&mut self) {
+        if let Some(group) = self.group_that_drops_early() {
+            let sends =
+                SENDS_PER_LOOK_MIN.max(group.lane.backlog.current_members() / MEMBERS_PER_SEND);
+            self.look_at = self.look_at.min(self.tail + sends);
+        }
+    }
+
+    /// The part of a look that frees the slots which all members have passed.
+    fn reclaim_on_look(&mut self, demand: Demand, old: Option<&mut Vec<T>>) {
+        if self.is_unheard() {
+            // The next message can be dropped only when it has its number.
+            self.state().set_needs_pass();
+        }
+        self.reclaim_for(if self.state().is_closed() { Demand::Passed } else { demand }, old);
+    }
+
+    /// Drops the messages that every member has passed, in the lane of a broadcaster. With `old`, moves them there.
+    pub(crate) fn reclaim(&mut self, old: Option<&mut Vec<T>>) {
+        self.reclaim_for(Demand::Passed, old);
+    }
+
+    fn reclaim_for(&mut self, demand: Demand, mut old: Option<&mut Vec<T>>) {
+        let (Some(group), state) = (&mut self.group, self.lane.state()) else { return };
+        group.looked_at = self.tail;
+        let is_parked = matches!(demand, Demand::Slot { .. }) && state.parker().has_own_waiter();
+        let head = state.head();
+        if !is_parked && !matches!(demand, Demand::Passed) && state.assigned() == head {
+            // No slot is free before its message has a number, and the thread that assigns it needs the lock.
+            return;
+        }
+        let Some(free) =
+            group.lane.free(demand, is_parked, &mut group.holder).filter(|&free| free > head)
+        else {
+            return;
+        };
+        // First the head, then the destructors: after a panic, no message is dropped twice.
+        state.set_head_as_sender(free);
+        if !needs_drop::<T>() {
+            return;
+        }
+        let (mut position, mut panic) = (head, None);
+        while position < free {
+            let slots = self.lane.find_span(position, free - position);
+            position += slots.len() as u64;
+            // SAFETY: the slot holds a message (I1) that has its sequence number, and that every member has passed or
+            // will never read (I4). So it belongs to the only producer. The head has just been moved past it.
+            let messages = slots.iter().map(|slot| unsafe { read_exclusive(slot) });
+            match &mut old {
+                Some(old) => old.extend(messages),
+                None => messages.for_each(|message| drop_catching(message, &mut panic)),
+            }
+        }
+        resume_panic(panic);
+    }
+}
+
+// ---------------------------------------------------------------------------------------------------------------------
+// How the producer of a closed lane takes back the messages that nothing will deliver.
+//
+// Each method first moves the published index, and then moves the messages out. Nothing in between can panic, so no
+// message is dropped twice.
+
+impl<T> Producer<T> {
+    /// Takes messages back after a publication that has found `RECEIVER_GONE`. Returns those among the last `count`
+    /// that the receiver does not drop, in order.
+    ///
+    /// A message before them can still be in the lane: the receiver has left it there for a future that was
+    /// cancelled. It goes to `unread`. The caller drops it where it holds no lock.
+    pub(crate) fn take_back(&mut self, count: usize, unread: &mut Vec<T>) -> Vec<T> {
+        match self.state().claim_unread() {
+            UnreadMessages::LeftToReceiver => Vec::new(),
+            UnreadMessages::Returned { from } => self.take_back_from(from, count, unread),
+        }
+    }
+
+    /// Takes back the messages from `head` on, up to which the receiver has drained the lane. Returns the last `count`
+    /// of them, in order. The others go to `unread`.
+    pub(crate) fn take_back_from(
+        &mut self,
+        head: u64,
+        count: usize,
+        unread: &mut Vec<T>,
+    ) -> Vec<T> {
+        // The new head must not let the producer write to the slots that the receiver has kept.
+        self.close();
+        self.state().set_taken_back(self.tail);
+        let first = head.max(self.tail.saturating_sub(count as u64));
+        // At most the capacity, and only once: the producer is closed.
+        self.returned += (self.tail - first) as u32;
+        // SAFETY: the receiver has drained up to `head`, and touches no later slot (DRAINED, Acquire). So the slots
+        // of head..tail hold messages (I1) that belong to the producer. The head has just been moved past them.
+        unsafe { self.move_out(head..self.tail, count, unread) }
+    }
+
+    /// Moves the messages at some positions out. Returns the last `count`, in order. The others go to `unread`.
+    ///
+    /// # Safety
+    ///
+    /// The slots hold messages (I1) that belong to the producer, and that count as moved already.
+    unsafe fn move_out(&self, positions: Range<u64>, count: usize, unread: &mut Vec<T>) -> Vec<T> {
+        let (mut returned, end) = (Vec::new(), positions.end);
+        for position in positions {
+            let values = if end - position > count as u64 { &mut *unread } else { &mut returned };
+            // SAFETY: the caller promises it, and the loop visits each position once.
+            values.push(unsafe { self.lane.read(position) });
+        }
+        returned
+    }
+
+    /// Takes back the messages from `position` on, where a fence has revoked the sender. Returns the last `count` of
+    /// them, in order. The others go to `unread`.
+    ///
+    /// None if there is no such message, or if the receiver had left before: then its drain decides.
+    pub(crate) fn take_back_revoked(
+        &mut self,
+        position: u64,
+        count: usize,
+        unread: &mut Vec<T>,
+    ) -> Option<Vec<T>> {
+        if position >= self.tail || !self.state().claim_from(position) {
+            return None;
+        }
+        let end = self.tail;
+        self.tail = position;
+        self.state().publish(self.tail);
+        // SAFETY: the messages were published (I1). No run will name them, since the lane, or its outbox's log, ends
+        // before them. A receiver that leaves drains no further than to `position` (TAKEN_BACK, `drain_end`). So they
+        // belong to the producer, and the tail has just been moved before them.
+        Some(unsafe { self.move_out(position..end, count, unread) })
+    }
+
+    /// Takes back those of the last `count` messages that will never have a sequence number, in order, after the engine
+    /// was closed.
+    pub(crate) fn take_back_unassigned(&mut self, count: usize) -> Vec<T> {
+        self.close();
+        let from = self.tail.saturating_sub(count as u64).max(self.state().final_assigned());
+        let end = self.tail;
+        self.tail = from.min(end);
+        self.state().publish(self.tail);
+        // SAFETY: the messages were published (I1). No run will name them, since no pass runs any more (CLOSED). A
+        // receiver that leaves drains only messages with a sequence number (`drain_end`). So they belong to the
+        // producer, and the tail has just been moved before them.
+        unsafe { self.move_out(self.tail..end, count, &mut Vec::new()) }
+    }
+
+    /// Takes back the last message, which will never have a sequence number, after a pass has panicked.
+    ///
+    /// The caller has kept it by `keep_last`, for ever: a receiver that leaves drops all messages but this.
+    pub(crate) fn take_back_last(&mut self) -> T {
+        self.close();
+        self.tail -= 1;
+        self.state().publish(self.tail);
+        // SAFETY: the message was published (I1), and no run will name it, since no pass runs any more. A drain does
+        // not touch it: it sees that it is kept, or the new tail. So the message belongs to the producer.
+        unsafe { self.lane.read(self.tail) }
     }
 }
