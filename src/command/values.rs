@@ -41,6 +41,10 @@ pub(super) fn number<T: FromStr + PartialOrd + Display>(
 /// Parses bytes: `4096`, `512K`, `1.5G` or `16MiB`. Each unit is a power of two, however it is spelled.
 pub(super) fn size<T: TryFrom<u64>>(text: &str) -> Result<T, &'static str> {
     match parse_size::Config::new().with_binary().parse_size(text) {
+        // `1.000` can mean a thousand.
+        Ok(_) if text.contains('.') && !text.contains(['k', 'K', 'm', 'M', 'g', 'G', 't', 'T']) => {
+            Err("give a size in whole bytes")
+        }
         Ok(bytes) => T::try_from(bytes).or(Err("give a smaller size")),
         Err(parse_size::Error::PosOverflow) => Err("give a smaller size"),
         Err(_) => Err("give a size in bytes, KiB, MiB or GiB, such as 4096, 512K or 16MiB"),
@@ -64,10 +68,13 @@ fn size_text(bytes: u64) -> String {
 /// Parses `5` as seconds, or a time with units such as `0.5s`, `200ms`, `1h30m` or `1d`.
 fn duration(text: &str) -> Result<Duration, &'static str> {
     if text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M") {
-        return Err("give a time with m for minutes, or with months: M can mean both");
+        return Err("give a time such as 15m or 15months: M can mean minutes or months");
     }
+    // humantime would join digits across a space, and panics near the limit of a duration.
+    let is_plain = |number: &str| number.trim().len() <= 12 && !number.trim().contains(' ');
     let parsed = match text.trim().parse() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
+        Err(_) if !text.split(char::is_alphabetic).all(is_plain) => None,
         Err(_) if text.starts_with('.') => humantime::parse_duration(&format!("0{text}")).ok(),
         Err(_) => humantime::parse_duration(&text.to_lowercase()).ok(),
     };
@@ -113,11 +120,12 @@ pub(super) fn point_in_time(
     now: SystemTime,
     local: &TimeZone,
 ) -> Result<SystemTime, &'static str> {
-    const FORM: &str = "give a time such as 2026-12-31T09:15:00Z or \"2026-12-31 10:15 +0100\", \
-                        or a duration such as 15m, 2h or 7d";
+    const FORM: &str = "give a time such as 2026-12-31T09:15:00Z or \"2026-12-31 10:15 +0100\", or a \
+                        duration with its unit, such as 15m or 7d; the day has to exist, and a zone is Z, UTC \
+                        or an offset";
     let text = text.trim();
     // A bare number could be meant as a year, as a date, or as seconds since 1970.
-    if text.parse::<f64>().is_ok() {
+    if text.parse::<f64>().is_ok() || text.starts_with('-') {
         return Err(FORM);
     }
     if !text.contains(['-', ':']) {
@@ -132,7 +140,7 @@ pub(super) fn point_in_time(
     let offset = pieces.to_numeric_offset();
     // Only the last days of the year 9999 have no timestamp.
     let instant = offset.unwrap_or(Offset::UTC).to_timestamp(civil).unwrap_or(Timestamp::MAX);
-    if offset.is_none() && local.to_offset(instant) != Offset::UTC {
+    if offset.is_none() && local.to_timestamp(civil).is_ok_and(|it| it != instant) {
         return Err(
             "give a time with its zone, since the local one is not UTC: add Z, or an offset such as +0100",
         );
@@ -142,10 +150,18 @@ pub(super) fn point_in_time(
 
 /// Rewrites what people type and paste as ISO 8601: spaces, an hour of one digit, the name UTC, a zone behind a date.
 fn in_iso_form(text: &str) -> String {
-    let text =
-        text.to_ascii_uppercase().replace("+0000 UTC", "Z").replace("UTC", "Z").replace("GMT", "Z");
-    let (date, rest) = text.split_at(text.find(['T', ' ', 'Z']).unwrap_or(text.len()));
-    let rest = rest.trim_start_matches(['T', ' ']).replace(' ', "");
+    let text = text.to_ascii_uppercase().replace("UTC", "Z").replace("GMT", "Z");
+    let (date, rest) = text.split_at(text.find(['T', ' ', 'Z', '+']).unwrap_or(text.len()));
+    let is_zone_name =
+        |it: &str| it.chars().all(char::is_alphabetic) && !["AM", "PM"].contains(&it);
+    // Behind an offset, the name of the zone adds nothing.
+    let rest = match rest.trim_start_matches(['T', ' ']) {
+        rest if rest.contains(['+', '-']) => {
+            rest.rsplit_once(' ').filter(|(_, name)| is_zone_name(name)).map_or(rest, |it| it.0)
+        }
+        rest => rest,
+    };
+    let rest = rest.replace(" +", "+").replace(" -", "-").replace(" Z", "Z");
     let padding = match rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()) {
         0 => "00:00",
         1 => "0",
@@ -178,6 +194,7 @@ mod tests {
         assert_eq!(texts.map(size), [0, 1536, 7, 2048, 2048, 1 << 20, 3_u64 << 30].map(Ok));
         assert_eq!(size::<u32>("4G"), Err("give a smaller size"));
         assert_eq!(size::<u64>("17179869184G"), Err("give a smaller size"));
+        assert_eq!(size::<u64>("1.000"), Err("give a size in whole bytes"));
         let refusal = size_within(1000, 1 << 30)("2G").unwrap_err();
         assert_eq!(refusal, "give a size from 1000 to 1GiB");
     }
@@ -193,7 +210,8 @@ mod tests {
         .map(Duration::from_millis);
         assert_eq!(texts.map(time), times.map(Ok));
         assert_eq!(texts.map(|text| time_or_none(text).unwrap().0), times.map(Some));
-        assert!(time("15M").unwrap_err().contains("M can mean both"));
+        assert!(time("15M").unwrap_err().contains("M can mean minutes"));
+        assert!(time("1 5m").is_err() && time("18446744073709551615s 1000ms").is_err());
     }
 
     #[test]
@@ -222,6 +240,9 @@ mod tests {
             ("1970-01-02 00:00:00 +0000 UTC", day),
             ("1970-01-02T00:00:01,5+00:00", day + 1500),
             (" 1970-01-02Z ", day),
+            ("1970-01-02 01:00:00 +0100 CET", day),
+            ("1970-01-02T00:00:00+00:00 UTC", day),
+            ("1970-01-02+00:00", day),
             ("15m", 9 * day - 900_000),
             ("0.5s", 9 * day - 500),
             ("0s", 9 * day),
@@ -240,6 +261,8 @@ mod tests {
             "10:31",
             "inf",
             "15M",
+            "1970-01-02 1 1:30",
+            "1970-01-02 01:00:00.5 0100",
             "19700102",
             "1970-01-02 01:00 CET",
             "1970-01-02 01:00 UTC+1",

@@ -113,7 +113,7 @@ options! {
     ReqLossesMax req_losses_max: Option<u32> = None;
     /// A WebSocket listener admits web pages only of these origins, such as `https://example.com`; `*` stands for all.
     /// A client that names no origin is no browser, and is admitted. Per endpoint. Default: the listener's own origin,
-    /// and at a loopback address all loopback origins.
+    /// and at a loopback address all loopback origins. A host name is its own only if it is bound by that name.
     WsOrigins ws_origins: Option<Vec<String>> = None;
     /// The mode of the file that binding to `ipc://` creates, such as `0o660`. Per endpoint. Default: by the umask.
     IpcPermissions ipc_permissions: Option<u32> = None;

@@ -478,7 +478,12 @@ fn append_refuses_a_packed_or_wide_file_unless_it_is_raw() {
         run(folder.path(), "append --raw", input, 0);
     }
     assert_eq!(run(folder.path(), "cat", b"", 0).0, inputs.map(|it| it.0).concat());
-    assert!(run(folder.path(), "append", b"a\0\n\0", 0).1.contains("line 1 has NUL bytes"));
+    let doubtful: [(&[u8], _); 3] =
+        [(b"a\0\n", "NUL"), (b"\x2d\x4e\n\0", "NUL"), (b"a\rb\r", "CR alone")];
+    for (input, sign) in doubtful {
+        assert!(run(folder.path(), "append", input, 0).1.contains(sign));
+        assert_eq!(run(folder.path(), "append --quiet", input, 0).1, "");
+    }
 }
 
 #[test]

@@ -88,6 +88,7 @@ fn only_allowed_origins_and_clients_without_one_are_admitted() {
         (&allowed, "Origin: null\r\n", b"403"),
         (&allowed, "Origin: http://localhost\r\n", b"403"),
         (&Some(vec!["*".to_owned()]), "Origin: https://other.example\r\n", b"101"),
+        (&Some(vec!["https://a.example:443".to_owned()]), "Origin: https://a.example\r\n", b"101"),
         (&None, "", b"101"),
         (&None, "Origin: http://127.0.0.1:8080\r\n", b"101"),
         (&None, "Origin: https://other.example\r\n", b"403"),

@@ -65,15 +65,15 @@ pub(crate) struct Args {
     /// Connect to tcp://127.0.0.1:PORT
     #[arg(short = 'l', long, value_name = "PORT", group = "address", value_parser = number(0..=u16::MAX))]
     connect_local: Vec<u16>,
-    /// Admit the web pages of this origin, such as https://example.org, or of all with *; may be repeated [default:
-    /// the listener's own origin, and on the loopback all loopback origins]
+    /// Admit only the web pages of this origin, such as https://example.org, or of all with *; may be repeated
+    /// [default: the listener's own origin, and on the loopback all loopback origins]
     #[arg(long, value_name = "ORIGIN")]
     pub(super) allow_origin: Vec<String>,
     /// The socket's name in statistics
     #[arg(long, value_name = "NAME")]
     pub(super) socket_name: Option<String>,
-    /// Send the data N times and end. Without data, and for a --pair or --bus with a format, also
-    /// receive N messages. A --req waits for each reply
+    /// Send the data N times and end. Without data, and for a --pair or --bus that is given an option
+    /// such as --format, also receive N messages. A --req waits for each reply
     #[arg(short = 'C', long, value_name = "N", value_parser = number(1_u64..))]
     pub(super) count: Option<u64>,
 
@@ -120,7 +120,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "PREFIX", allow_hyphen_values = true, help_heading = "Receiving")]
     #[arg(conflicts_with_all = TYPE_NAMES.iter().filter(|name| **name != "sub"))]
     pub(super) subscribe: Vec<OsString>,
-    /// How messages are printed [default: line; through a link: no]
+    /// How messages are printed [default: line; under the name nanocat: no]
     #[arg(long, group = "print", help_heading = "Receiving")]
     format: Option<Format>,
     /// Print the bytes, with nothing between messages

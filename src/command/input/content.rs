@@ -36,6 +36,9 @@ impl Content {
 
     /// Returns none if the bytes begin with neither a signature nor a byte order mark.
     pub(super) fn of(head: &[u8]) -> Option<Self> {
+        if head.get(257..262) == Some(b"ustar") && head[..257].contains(&0) {
+            return Some(Self::NotText("it is a tar archive: unpack it"));
+        }
         let known = SIGNATURES.iter().find(|(signature, _)| head.starts_with(signature));
         let marked = Encoding::for_bom(head).map(|(encoding, mark)| Self::text(encoding, mark));
         known.map(|(_, content)| *content).or(marked)

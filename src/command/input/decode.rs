@@ -107,18 +107,26 @@ fn convert(
 ) -> io::Result<()> {
     let mut decoder = encoding.new_decoder_with_bom_removal();
     let (mut text, mut position) = (vec![0; PIECE], 0);
+    // Any even number of bytes is nearly always valid UTF-16. So only the line feeds show a wrong `--encoding`.
+    let is_marked = Encoding::for_bom(from.fill_buf()?).is_some();
+    let (mut had_line_feed, mut has_line_feed) = (false, false);
     loop {
         let bytes = from.fill_buf()?;
         let is_last = bytes.is_empty();
         let (result, read, written) =
             decoder.decode_to_utf8_without_replacement(bytes, &mut text, is_last);
+        had_line_feed |= bytes[..read].contains(&b'\n');
+        has_line_feed |= text[..written].contains(&b'\n');
         from.consume(read);
         position += read as u64;
         to.write_all(&text[..written])?;
         if let DecoderResult::Malformed(..) = result {
             return Err(io::Error::other(format!(
-                "the bytes before offset {position} are no character"
+                "the bytes before offset {position} are no character; check its encoding"
             )));
+        }
+        if is_last && had_line_feed && !has_line_feed && !is_marked {
+            return Err(io::Error::other("it would have no line feed; check --encoding"));
         }
         if is_last {
             return Ok(());

@@ -149,7 +149,7 @@ fn open(path: &Path) -> Result<(Input, Metadata), Error> {
         return Err(Error::Directory { name: name(path) });
     }
     let may_block = !metadata.is_file() && !metadata.file_type().is_block_device();
-    let source = Arc::new(SourceFile::new(name(path), path.to_owned()));
+    let source = Arc::new(SourceFile::new(name(path), path));
     Ok((Input { source, file, may_block }, metadata))
 }
 

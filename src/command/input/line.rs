@@ -1,21 +1,23 @@
 //! One line of a file, or one record of a table.
 
 use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
+use std::path::Path;
+
+use crate::command::json::{write_base64, write_field};
 
 /// The file that a line comes from.
 #[derive(Debug)]
 pub(crate) struct SourceFile {
     /// For messages to the user.
     pub(crate) name: String,
-    /// As the user has given it.
-    pub(crate) path: PathBuf,
-    /// The path between two tabs, with escapes for tabs, line ends and backslashes. Millions of lines may need it.
+    /// The path between two tabs, with escapes for tabs, line ends and backslashes.
     pub(crate) tsv_column: Vec<u8>,
+    /// The path as a field of JSON, behind a comma. Both forms are made once, since each line may need one.
+    pub(crate) json_field: Vec<u8>,
 }
 
 impl SourceFile {
-    pub(super) fn new(name: String, path: PathBuf) -> Self {
+    pub(super) fn new(name: String, path: &Path) -> Self {
         let mut tsv_column = vec![b'\t'];
         for &byte in path.as_os_str().as_bytes() {
             match byte {
@@ -24,7 +26,14 @@ impl SourceFile {
             }
         }
         tsv_column.push(b'\t');
-        Self { name, path, tsv_column }
+
+        let mut json_field = Vec::new();
+        let put = &mut |piece: &[u8]| json_field.extend(piece);
+        match path.to_str() {
+            Some(text) => write_field(b",\"file\":", text, put),
+            None => write_base64(b",\"file_base64\":", path.as_os_str().as_bytes(), put),
+        }
+        Self { name, tsv_column, json_field }
     }
 }
 

@@ -98,8 +98,10 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
     let journal = builder.start(&engine)?;
 
     let bar = spinner("lines on the disk", args.quiet);
-    let sent = Sending { lines, journal: &journal, count: 0, unsynced_bytes: 0, is_raw: args.raw }
-        .run(&signals, &bar);
+    let (is_raw, may_warn) = (args.raw, !args.raw && !args.quiet);
+    let sending =
+        Sending { lines, journal: &journal, count: 0, unsynced_bytes: 0, is_raw, may_warn };
+    let sent = sending.run(&signals, &bar);
     let closed = journal.close();
     drop(bar);
 
@@ -157,6 +159,7 @@ struct Sending<'a> {
     count: u64,
     unsynced_bytes: usize,
     is_raw: bool,
+    may_warn: bool,
 }
 
 impl Sending<'_> {
@@ -174,7 +177,7 @@ impl Sending<'_> {
             self.journal.failure().map_or(Ok(()), Err)?;
             let Some(len) = read_input(signals, &mut buffer)? else { continue };
             if len == 0 {
-                return if line.is_empty() { Ok(()) } else { self.send(line) };
+                return if line.is_empty() { Ok(()) } else { self.send(line, false) };
             }
 
             for part in buffer[..len].split_inclusive(|byte| *byte == b'\n') {
@@ -184,15 +187,28 @@ impl Sending<'_> {
                     return Err(Error::LongLine(self.count + 1));
                 }
                 if text.is_some() {
-                    self.send(std::mem::take(&mut line))?;
+                    self.send(std::mem::take(&mut line), true)?;
                 }
             }
         }
     }
 
-    fn send(&mut self, line: Vec<u8>) -> Result<(), Error> {
-        if self.count == 0 && !self.is_raw {
-            check_first_line(&line)?;
+    fn send(&mut self, line: Vec<u8>, has_end: bool) -> Result<(), Error> {
+        // A journal keeps its records for good, so the command converts nothing, and refuses what needs a conversion.
+        if self.count == 0
+            && !self.is_raw
+            && let Some(why) = why_not_plain(&line)
+        {
+            return Err(Error::NotText(why));
+        }
+        if self.may_warn
+            && let Some(sign) = sign_of_misreading(&line, self.count == 0, has_end)
+        {
+            self.may_warn = false;
+            say(format_args!(
+                "warning: line {} is stored as it is, but {sign}, or give --raw",
+                self.count + 1
+            ));
         }
         self.count += 1;
         self.unsynced_bytes += line.len();
@@ -206,18 +222,13 @@ impl Sending<'_> {
     }
 }
 
-/// A journal keeps its records for good, so the command converts nothing, and refuses what needs a conversion.
-fn check_first_line(line: &[u8]) -> Result<(), Error> {
-    if let Some(why) = why_not_plain(line) {
-        return Err(Error::NotText(why));
+/// Returns a sign that a line is not what its file means. Binary messages can look the same, and are stored rightly.
+fn sign_of_misreading(line: &[u8], is_first: bool, has_end: bool) -> Option<&'static str> {
+    if (is_first && line.contains(&0)) || line.starts_with(&[0]) || line.ends_with(&[0]) {
+        return Some("has NUL bytes: convert UTF-16 with iconv");
     }
-    // UTF-16 without a byte order mark cannot be told from binary messages, which are stored rightly.
-    if line.contains(&0) {
-        say(format_args!(
-            "warning: line 1 has NUL bytes, and is stored as it is; convert UTF-16 with iconv, or give --raw"
-        ));
-    }
-    Ok(())
+    let has_lone_returns = is_first && !has_end && line.trim_ascii_end().contains(&b'\r');
+    has_lone_returns.then_some("has lines that end in CR alone: convert them with tr")
 }
 
 /// Reads from standard input. Returns none if nothing has come for a moment, and fails after a signal.

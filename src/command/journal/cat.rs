@@ -69,12 +69,12 @@ Examples:
   mainspring journal cat events
   mainspring journal cat events --after 1000 --follow
   mainspring journal cat book --decode --last 10
-  mainspring journal cat book --decode --since '2026-12-31 9:30 +0100' --until '2026-12-31 8:31 UTC'
+  mainspring journal cat book --since '2026-12-31 9:30 +0100' --until '2026-12-31 8:31 UTC'
   mainspring journal cat book --decode --since 15m --json | jq 'select(.value.Order)'
 
-WHEN is a date with a time of day, or a duration before now, such as 15m, 1h30m or 7d. It needs a zone,
-such as Z, UTC or +0100, unless the local zone is UTC. The printed times are in UTC. A time is one
-instant: a date alone means the beginning of that day, also for --until.
+WHEN is a duration before now, such as 15m, 1h30m or 7d, or a date with a time of day. That needs a
+zone, such as Z, UTC or +0100, unless the local time is UTC then. The printed times are in UTC. A
+time is one instant: a date alone means the beginning of that day, also for --until.
 
 With --json, an object has `seq`, `time`, and one of `value` (JSON), `text`, `base64`, `tick` and
 `gap`. A message that --decode cannot decode is printed as without it, with one note for each cause.

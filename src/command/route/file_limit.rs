@@ -1,8 +1,7 @@
 //! The limit on open files. A run raises it, or ends before it has opened anything.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-
 use super::error::Error;
+use crate::command::file_limit::raise_file_limit;
 
 /// The standard streams, and the sockets of `stop.rs`.
 const ALWAYS_OPEN: usize = 11;
@@ -15,14 +14,6 @@ const PER_INPUT_MAX: usize = 5;
 pub(super) fn raise(inputs: usize, outputs: usize) -> Result<(), Error> {
     let needed = (ALWAYS_OPEN + inputs + outputs) as u64;
     let wanted = (SPARE + PER_INPUT_MAX * inputs + outputs) as u64;
-    let Rlimit { current: Some(mut limit), maximum } = getrlimit(Resource::Nofile) else {
-        return Ok(());
-    };
-    let raised = wanted.min(maximum.unwrap_or(u64::MAX));
-    if raised > limit
-        && setrlimit(Resource::Nofile, Rlimit { current: Some(raised), maximum }).is_ok()
-    {
-        limit = raised;
-    }
+    let limit = raise_file_limit(wanted);
     if needed <= limit { Ok(()) } else { Err(Error::FileLimit { needed, limit }) }
 }

@@ -6,12 +6,10 @@
 //! *JSON* writes one object a line. A JSON string holds only UTF-8. So a line that is not UTF-8 has `base64` instead of
 //! `text`, and such a file name has `file_base64` instead of `file`. The CR of a CRLF is left out.
 
-use std::os::unix::ffi::OsStrExt;
-
 use mainspring::Seq;
 
 use crate::command::input::Line;
-use crate::command::json::{write_base64, write_field, write_text};
+use crate::command::json::{write_field, write_text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Format {
@@ -50,10 +48,7 @@ fn write_tsv(seq: Seq, line: &Line<'_>, put: &mut impl FnMut(&[u8])) {
 
 fn write_json(seq: Seq, line: &Line<'_>, put: &mut impl FnMut(&[u8])) {
     write_field(b"{\"seq\":", seq, put);
-    match line.source.path.to_str() {
-        Some(name) => write_field(b",\"file\":", name, put),
-        None => write_base64(b",\"file_base64\":", line.source.path.as_os_str().as_bytes(), put),
-    }
+    put(&line.source.json_field);
     write_field(b",\"line\":", line.number, put);
     put(b",");
     write_text(line.text.strip_suffix(b"\r").unwrap_or(line.text), put);

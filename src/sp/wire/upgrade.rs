@@ -84,11 +84,16 @@ impl Upgrade {
 
     fn admits(&self, origin: &str, host: Option<&Authority>) -> bool {
         if let Some(listed) = &self.origins {
-            return listed.iter().any(|it| it == "*" || it.eq_ignore_ascii_case(origin));
+            let is_same = |it: &str| {
+                it.eq_ignore_ascii_case(origin)
+                    || Origin::parse(it).is_some_and(|it| Some(it) == Origin::parse(origin))
+            };
+            return listed.iter().any(|it| it == "*" || is_same(it));
         }
         // A foreign page can point its own name at this machine. So a name counts only if the socket is bound by it.
         let bound = self.uri.authority().map(host_of).unwrap_or_default();
-        let is_ours = |name: String| name == bound || name.parse::<IpAddr>().is_ok();
+        let is_ours =
+            |name: String| name == bound || is_loopback(&name) || name.parse::<IpAddr>().is_ok();
         let host = host.filter(|host| is_ours(host_of(host)));
         Origin::parse(origin).is_some_and(|origin| origin.is_own(host, is_loopback(&bound)))
     }

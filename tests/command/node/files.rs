@@ -216,6 +216,14 @@ fn an_exposer_warns_if_it_offers_only_the_last_line_of_a_document() {
 }
 
 #[test]
+fn an_exposer_warns_if_json_lines_become_one_text() {
+    let user = User::new();
+    fs::write(user.path("in"), "{\"a\":1}\n{\"a\":2}\n").unwrap();
+    let mut exposer = user.piped("expose 1 in");
+    assert!(lines_of(&mut exposer.0.stderr).next().unwrap().unwrap().contains("--lines"));
+}
+
+#[test]
 fn an_empty_input_is_no_whole_state() {
     let output = User::new().run(&["expose", "1", "--whole", "--exit"]);
     assert_ended(&output, 1, "error: the last state has not arrived: the input is empty\n");

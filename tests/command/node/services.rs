@@ -431,3 +431,11 @@ fn mistakes_with_services_end_in_a_message() {
         assert!(text(&output.stderr).contains(advice), "{output:?}");
     }
 }
+
+#[test]
+fn a_server_does_not_start_with_too_few_descriptors_for_its_runs() {
+    let mut shell = std::process::Command::new("sh");
+    let line = "ulimit -n 256 && exec \"$0\" serve s --parallel 100 --exec cat";
+    let output = shell.args(["-c", line, env!("CARGO_BIN_EXE_mainspring")]).output().unwrap();
+    assert_failed(&output, 2, "or raise `ulimit -n`");
+}

@@ -75,6 +75,11 @@ fn the_option_names_the_encoding_of_each_input_without_a_mark() {
         workspace.write("in", utf16(&clean, order));
         workspace.shell("route in").fails(1, "give --encoding utf-16le");
     }
+    for other in [utf16("a 1\nb 2\n", u16::to_be_bytes), b"a 1\nb 2\n".to_vec()] {
+        workspace.write("in", other);
+        workspace.shell("route --encoding utf-16le in").fails(1, "check --encoding");
+    }
+    workspace.shell("tar czf all in; route all").fails(1, "it is a tar archive");
     for hole in [5000, 4096] {
         workspace.write("in", behind_zeros(hole, utf16(&clean, u16::to_be_bytes)));
         let run = workspace.shell("route --format plain --encoding utf-16be in");

@@ -380,8 +380,10 @@ fn a_secret_reaches_another_address_without_tls_only_if_the_user_says_so() {
     let token = "authorization { token: open-sesame }";
     let Some(site) = at_other_address(token) else { return };
     keys.assert_refused(&site, &[("--token-file KEYS/secret", "--plain-login")]);
-    let said = keys.run(&site, "status nats://me@HOST/lines --password-file KEYS/secret", "", 1);
-    assert!(said.contains("--plain-login"), "{said}");
+    for login in ["me@HOST/lines --password-file KEYS/secret", "open-sesame@HOST/lines"] {
+        let said = keys.run(&site, &format!("status nats://{login}"), "", 1);
+        assert!(said.contains("--plain-login"), "{said}");
+    }
     keys.assert_work(&site, "--token-file KEYS/secret --plain-login");
 
     // The server demands TLS, and the URL does not.

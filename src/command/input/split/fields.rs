@@ -46,10 +46,11 @@ pub(crate) struct FieldArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct EncodingArgs {
-    /// Convert an input without a byte order mark from this encoding to UTF-8: utf-16le, windows-1252, shift_jis, ...
+    /// Convert each input without a byte order mark from this encoding to UTF-8: utf-16le, windows-1252, shift_jis, ...
     ///
     /// Bytes that are no character are an error. Without this option the bytes stay as they are, and an input with a
-    /// NUL byte in its first 4 KiB is refused. With utf-8, each byte passes.
+    /// NUL byte in its first 4 KiB is refused. With utf-8, each byte of the text passes. An input is still
+    /// unpacked, and a byte order mark still decides.
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
 }

@@ -39,11 +39,13 @@ pub(crate) struct Args {
     #[arg(value_name = "FILE")]
     path: Option<PathBuf>,
 
-    /// The same, also without OBJECT
+    /// The FILE to read, also for a command without OBJECT
     #[arg(short, long, value_name = "FILE", conflicts_with = "path")]
     file: Option<PathBuf>,
 
     /// Offer the whole input as one state [default for a regular FILE that is no table]
+    ///
+    /// The input is read once. Without --raw, the white space at its end is left out.
     #[arg(long, conflicts_with = "table")]
     whole: bool,
 

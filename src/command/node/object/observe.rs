@@ -28,7 +28,7 @@ use crate::command::values::{number, time};
 /// It runs until Ctrl-C, and prints the newest state whenever that changes. States that come faster than they are
 /// printed are passed over.
 ///
-/// Without --json, a state is left out if its exposer had gone before the command began.
+/// Without --json, a state is left out if it was stale before the command began, as when its exposer had gone.
 ///
 /// Each state is printed once, also when the home changes. An exposer that has reconnected publishes its state anew,
 /// so that state is printed again. With --tag alone, each line of a state begins with the object, its tags and a

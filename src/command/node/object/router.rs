@@ -10,10 +10,11 @@ use mainspring::object::{
 };
 use parking_lot::Mutex;
 use rustix::io::Errno;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit};
 
 use super::reload::{Noun, Reloads, regular_file};
 use super::{ExchangeArgs, Place};
+use crate::command::file_limit::raise_file_limit;
 use crate::command::node::connection::runtime;
 use crate::command::node::early_end::{FAREWELL, OnEarlyEnd, Reload};
 use crate::command::node::error::Error;
@@ -120,7 +121,8 @@ Exit codes:
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let mut builder = args.builder()?;
-    raise_file_limit(args.clients_max as u64);
+    // Each client takes a descriptor.
+    raise_file_limit((args.clients_max as u64).saturating_add(SPARE_FILES));
 
     let started = Reloads::new();
     let reloads = args.reloads(&started);
@@ -248,19 +250,10 @@ fn explain(error: WebsocketError) -> Error {
             "other machines can reach {address}: give --tokens FILE, or --open"
         )),
         WebsocketError::ProtectedExchange => Error::Usage(
-            "each process of this machine would reach the objects that a secret or a token protects: give \
-             --tokens FILE, or --open"
+            "a router that is a node, or has a token for its upstream, would open those objects to each \
+             process of this machine: give --tokens FILE, or --open"
                 .to_owned(),
         ),
         error => Error::Websocket(error),
-    }
-}
-
-/// Each client takes a descriptor, and a process begins with about a thousand.
-fn raise_file_limit(clients: u64) {
-    let Rlimit { current: Some(limit), maximum } = getrlimit(Resource::Nofile) else { return };
-    let raised = clients.saturating_add(SPARE_FILES).min(maximum.unwrap_or(u64::MAX));
-    if raised > limit {
-        setrlimit(Resource::Nofile, Rlimit { current: Some(raised), maximum }).ok();
     }
 }

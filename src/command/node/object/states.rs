@@ -51,6 +51,10 @@ impl States {
         if self.unit == Unit::Document && lines.next().is_some_and(opens_json) {
             last_json(&text, &first)?;
         }
+        let mut values = serde_json::Deserializer::from_slice(&text).into_iter::<IgnoredAny>();
+        if self.unit == Unit::Document && values.all(|it| it.is_ok()) && !is_json(&text) {
+            warn("the file has no single JSON value, so it is one text: --lines offers each line");
+        }
         self.fit(text.slice_ref(text.trim_ascii_end()), &first)
     }
 

@@ -15,14 +15,18 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::program::{Program, check_program};
+use crate::command::file_limit::raise_file_limit;
 use crate::command::node::connection::ConnectionArgs;
 use crate::command::node::early_end::{EarlyEnd, FAREWELL, OnEarlyEnd};
 use crate::command::node::error::Error;
 use crate::command::terminal::say;
 use crate::command::values::{number, time};
 
-/// Each run takes three descriptors.
 const PARALLEL_MAX: usize = 256;
+/// The descriptors of a run: two pipes, and the process.
+const FILES_PER_RUN: u64 = 3;
+/// For the node, and for the start of a run.
+const SPARE_FILES: u64 = 32;
 
 /// Answer the requests of a service, each by a run of a program.
 ///
@@ -96,6 +100,12 @@ Exit codes:
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     check_program(&args.exec[0]).map_err(|why| Error::Usage(format!("--exec: {why}")))?;
+    let needed = SPARE_FILES + FILES_PER_RUN * args.parallel as u64;
+    if raise_file_limit(needed) < needed {
+        return Err(Error::Usage(format!(
+            "the server needs {needed} open files: give a smaller --parallel, or raise `ulimit -n`"
+        )));
+    }
     let runtime = Builder::new_current_thread().enable_all().build().map_err(Error::System)?;
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::Continue, Vec::new())?;

@@ -64,8 +64,8 @@ pub(in crate::journal::stream) enum KeyFile {
 impl Login {
     /// Whether a connection to this address needs TLS for the login's sake. A key only signs a challenge.
     pub(super) fn needs_tls(&self, address: &SocketAddr) -> bool {
-        let is_empty = matches!(&self.password, Secret::Text(text) if text.is_empty());
-        let has_secret = self.token.is_some() || (self.user.is_some() && !is_empty);
+        // A user alone can be a token, as in `nats://TOKEN@HOST`.
+        let has_secret = self.token.is_some() || self.user.is_some();
         has_secret && !self.may_be_plain && !stays_on_machine(address)
     }
 
