@@ -147,7 +147,7 @@ fn the_end_of_a_sender_hides_no_message() {
     assert_eq!(first.or_else(|_| rx.try_recv()).unwrap().1, 1);
 }
 
-/// A sender that finds the shard held reserves no number. Then the pass has to find the message with the end.
+/// A sender that finds the shard held allots no number. Then the pass has to find the message with the end.
 fn a_pass_ends_no_lane_before_its_last_message() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = used_channel(&engine);

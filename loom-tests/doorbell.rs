@@ -238,7 +238,7 @@ fn a_single_message_wakes_a_sender_in_its_first_wait() {
     let _tx = sender.join().unwrap();
 }
 
-/// The notice has its number, and no pass has followed it yet. So the fast path does not look into the inbox.
+/// The notice has its number, and no pass has followed it yet. So a step does not look into the inbox.
 fn a_single_message_passes_no_notice() {
     must_reach(&["the message is first", "the notice is first"]);
     let engine = engine(2, 2);

@@ -163,7 +163,7 @@ fn a_join_beside_the_end_of_a_broadcaster() {
     assert_eq!(scene.check(&mut new, &[1]), []);
 }
 
-/// The sweep must not reserve one range for the messages on both sides of the join.
+/// The sweep must not allot one range for the messages on both sides of the join.
 fn a_join_beside_a_sweep() {
     let mut scene = Scene::new();
     let (mut all, engine) = (scene.used_broadcaster(), scene.engine.clone());

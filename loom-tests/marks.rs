@@ -12,7 +12,7 @@ use crate::promises::engine;
 
 models! {
     a_mark_is_below_later_messages, 3, 20;
-    a_mark_is_below_later_messages_on_the_fast_path, 2, 40;
+    a_mark_is_below_later_messages_in_a_step, 2, 40;
     a_mark_of_another_thread_is_below_later_messages, 2, 60;
     a_reader_of_the_clock_sees_the_marks, 2, 60;
     a_known_mark_makes_lower_marks_known, 2, 6;
@@ -54,7 +54,7 @@ fn a_mark_is_below_later_messages() {
 }
 
 /// The same, and the receiver numbers its own lane.
-fn a_mark_is_below_later_messages_on_the_fast_path() {
+fn a_mark_is_below_later_messages_in_a_step() {
     must_reach(&["the short way"]);
     let engine = engine(2, 2);
     let (mut tx, mut rx) = engine.channel();

@@ -1,40 +1,40 @@
-//! A sender reserves its own numbers: beside its receiver, the sweeper, another sender, and a shard that moves.
+//! A sender allots its own numbers: beside its receiver, the sweeper, another sender, and a shard that moves.
 //!
 //! Each model checks that each message has one number, that the numbers have no gap, and that the receiver gets them in
 //! order. The clock of a model has three seats, so its claims use seats again.
 //!
 //! With three threads and two preemptions, a whole `send_stamped` has many millions of executions. So one model
-//! explores the reservation alone with two or three preemptions, and another one the whole call with one.
+//! explores the allotment alone with two or three preemptions, and another one the whole call with one.
 
 use std::sync::{Arc, Mutex};
 
 use loom::thread;
-use mainspring::parts::{hold_shard, pass_each_shard, reserve_numbers, send_with_pass, sweep};
+use mainspring::parts::{allot_numbers, hold_shard, pass_each_shard, send_with_pass, sweep};
 use mainspring::{Engine, Event, Receiver, Sender, Seq};
 
+use crate::allotments::sweep_beside;
 use crate::harness::{models, must_reach, reach};
 use crate::isolation::while_suspended;
 use crate::promises::engine;
-use crate::reservations::sweep_beside;
 use crate::shards::{absorb, used_channel};
 
 models! {
-    a_writer_reserves_beside_its_receiver, 3, 100;
-    a_writer_reserves_beside_the_sweeper, 3, 100;
-    a_writer_reads_the_number_that_the_sweeper_has_reserved, 2, 20;
-    a_writer_reserves_twice_beside_the_sweeper, 2, 100;
+    a_writer_allots_beside_its_receiver, 3, 100;
+    a_writer_allots_beside_the_sweeper, 3, 100;
+    a_writer_reads_the_number_that_the_sweeper_has_allotted, 2, 20;
+    a_writer_allots_twice_beside_the_sweeper, 2, 100;
     a_shared_sender_stamps_beside_its_receiver, 2, 100;
-    a_writer_reserves_beside_the_sweeper_and_its_receiver, 3, 100;
-    a_shared_sender_learns_of_the_number_that_the_sweeper_has_reserved, 2, 100;
-    two_writers_reserve_beside_their_receiver, 2, 100;
+    a_writer_allots_beside_the_sweeper_and_its_receiver, 3, 100;
+    a_shared_sender_learns_of_the_number_that_the_sweeper_has_allotted, 2, 100;
+    two_writers_allot_beside_their_receiver, 2, 100;
     two_writers_send_and_wait_beside_their_receiver, 1, 100;
     a_writer_sends_and_waits_beside_the_sweeper_and_its_receiver, 1, 100;
-    a_writer_reserves_before_its_lane_is_known, 2, 100;
-    a_writer_reserves_while_its_shard_moves, 2, 100;
-    a_writer_reserves_nothing_before_a_gate, 2, 100;
-    a_writers_reservation_limits_the_clock_of_its_receiver, 2, 10;
-    a_failed_reservation_does_not_limit_the_progress, 1, 100;
-    a_waiter_for_progress_ends_after_a_reservation, 2, 100;
+    a_writer_allots_before_its_lane_is_known, 2, 100;
+    a_writer_allots_while_its_shard_moves, 2, 100;
+    a_writer_allots_nothing_before_a_gate, 2, 100;
+    a_writers_allotment_limits_the_clock_of_its_receiver, 2, 10;
+    a_failed_allotment_does_not_limit_the_progress, 1, 100;
+    a_waiter_for_progress_ends_after_an_allotment, 2, 100;
 }
 
 type Numbered = (Seq, u64);
@@ -47,10 +47,10 @@ fn stamp<const N: usize>(
     thread::spawn(move || (values.map(|value| (tx.send_stamped(value).unwrap(), value)), tx))
 }
 
-/// Reserves the numbers for what was sent, on a thread of its own.
-fn reserve_beside(tx: Sender<u64>) -> thread::JoinHandle<Sender<u64>> {
+/// Allots the numbers for what was sent, on a thread of its own.
+fn allot_beside(tx: Sender<u64>) -> thread::JoinHandle<Sender<u64>> {
     thread::spawn(move || {
-        reserve_numbers(&tx);
+        allot_numbers(&tx);
         tx
     })
 }
@@ -71,7 +71,7 @@ fn check(
 }
 
 /// The lane has a plain message, too, which the receiver gets whatever the writer does.
-fn a_writer_reserves_beside_its_receiver() {
+fn a_writer_allots_beside_its_receiver() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = used_channel(&engine);
     tx.send(1).unwrap();
@@ -81,7 +81,7 @@ fn a_writer_reserves_beside_its_receiver() {
     check(&engine, rx, 1, Some(early), &stamped);
 }
 
-fn a_writer_reserves_beside_the_sweeper() {
+fn a_writer_allots_beside_the_sweeper() {
     let engine = engine(2, 2);
     let (mut tx, rx) = used_channel(&engine);
     tx.send(1).unwrap();
@@ -92,7 +92,7 @@ fn a_writer_reserves_beside_the_sweeper() {
 }
 
 /// The writer can find the number without taking a lock.
-fn a_writer_reads_the_number_that_the_sweeper_has_reserved() {
+fn a_writer_reads_the_number_that_the_sweeper_has_allotted() {
     let engine = engine(2, 2);
     let (mut tx, _rx) = used_channel(&engine);
     // Otherwise the writer would begin with a sweep for the first message.
@@ -104,7 +104,7 @@ fn a_writer_reads_the_number_that_the_sweeper_has_reserved() {
 }
 
 /// The sweeper's claim can outlast the writer's first call.
-fn a_writer_reserves_twice_beside_the_sweeper() {
+fn a_writer_allots_twice_beside_the_sweeper() {
     let engine = engine(4, 2);
     let (mut tx, rx) = used_channel(&engine);
     tx.send(1).unwrap();
@@ -114,11 +114,11 @@ fn a_writer_reserves_twice_beside_the_sweeper() {
     check(&engine, rx, 1, None, &stamped);
 }
 
-fn a_writer_reserves_beside_the_sweeper_and_its_receiver() {
+fn a_writer_allots_beside_the_sweeper_and_its_receiver() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = used_channel(&engine);
     tx.send(1).unwrap();
-    let (writer, sweeper) = (reserve_beside(tx), sweep_beside(&engine));
+    let (writer, sweeper) = (allot_beside(tx), sweep_beside(&engine));
     let early = rx.try_recv().unwrap();
     let mut tx = writer.join().unwrap();
     sweeper.join().unwrap();
@@ -148,7 +148,7 @@ fn a_shared_sender_stamps_beside_its_receiver() {
 }
 
 /// The first attempt of the queue can find the shard held. The sweeper's claim wakes no writer.
-fn a_shared_sender_learns_of_the_number_that_the_sweeper_has_reserved() {
+fn a_shared_sender_learns_of_the_number_that_the_sweeper_has_allotted() {
     let engine = engine(2, 2);
     let (tx, rx) = used_channel(&engine);
     sweep(&engine);
@@ -170,13 +170,13 @@ fn two_used_lanes(engine: &Engine) -> ([Sender<u64>; 2], Receiver<u64>) {
     ([first, second], rx)
 }
 
-/// The writer that has listed its reservation first can claim last.
-fn two_writers_reserve_beside_their_receiver() {
+/// The writer that has listed its allotment first can claim last.
+fn two_writers_allot_beside_their_receiver() {
     let engine = engine(2, 2);
     let ([mut first, mut second], mut rx) = two_used_lanes(&engine);
     first.send(1).unwrap();
     second.send(2).unwrap();
-    let writers = [first, second].map(reserve_beside);
+    let writers = [first, second].map(allot_beside);
     let early = rx.try_recv().unwrap();
     let [mut first, mut second] = writers.map(|writer| writer.join().unwrap());
     let stamped = [(first.stamped().unwrap(), 1), (second.stamped().unwrap(), 2)];
@@ -192,8 +192,8 @@ fn two_writers_send_and_wait_beside_their_receiver() {
     check(&engine, rx, 2, early, &[one, other]);
 }
 
-/// The holder adds the lane before it hands out the reservation.
-fn a_writer_reserves_before_its_lane_is_known() {
+/// The holder adds the lane before it hands out the allotment.
+fn a_writer_allots_before_its_lane_is_known() {
     let engine = engine(2, 2);
     let (tx, rx) = used_channel(&engine);
     let writer = stamp(tx.new_lane(), [1]);
@@ -203,7 +203,7 @@ fn a_writer_reserves_before_its_lane_is_known() {
 }
 
 /// The clone posts its join, too, which must not stay in the shard that has moved.
-fn a_writer_reserves_while_its_shard_moves() {
+fn a_writer_allots_while_its_shard_moves() {
     let engine = engine(2, 2);
     let (tx, rx) = used_channel(&engine);
     let mut clone = tx.new_lane();
@@ -214,7 +214,7 @@ fn a_writer_reserves_while_its_shard_moves() {
 }
 
 /// A gate without open sources is a mark that needs a pass. That pass may be due, or under way.
-fn a_writer_reserves_nothing_before_a_gate() {
+fn a_writer_allots_nothing_before_a_gate() {
     let engine = engine(2, 2);
     let (mut tx, rx) = used_channel(&engine);
     let (marker, ended) = (engine.marker(), [tx.new_lane().source()]);
@@ -226,7 +226,7 @@ fn a_writer_reserves_nothing_before_a_gate() {
 }
 
 /// O5: the receiver runs no pass here.
-fn a_writers_reservation_limits_the_clock_of_its_receiver() {
+fn a_writers_allotment_limits_the_clock_of_its_receiver() {
     must_reach(&["the clock covers the message"]);
     let engine = engine(2, 2);
     let (mut tx, mut rx) = used_channel(&engine);
@@ -243,7 +243,7 @@ fn a_writers_reservation_limits_the_clock_of_its_receiver() {
 }
 
 /// The receiver numbers the message while the writer is about to. Then it has handled all, and calls nothing more.
-fn a_failed_reservation_does_not_limit_the_progress() {
+fn a_failed_allotment_does_not_limit_the_progress() {
     let engine = engine(2, 2);
     progress_follows_the_clock(&engine, used_channel(&engine));
 }
@@ -268,8 +268,8 @@ pub(crate) fn progress_follows_the_clock(
     }
 }
 
-/// The waiter runs no pass, and no claim wakes it while the reservation limits the progress.
-fn a_waiter_for_progress_ends_after_a_reservation() {
+/// The waiter runs no pass, and no claim wakes it while the allotment limits the progress.
+fn a_waiter_for_progress_ends_after_an_allotment() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = used_channel(&engine);
     let progress = rx.progress();

@@ -18,14 +18,14 @@ models! {
     a_parked_receiver_wakes_while_its_shard_is_absorbed, 2, 60;
     notices_keep_their_order_while_their_shard_is_absorbed, 2, 100;
     a_notice_and_a_run_come_in_the_order_of_their_numbers, 2, 100;
-    a_notice_is_merged_with_the_fast_path, 2, 100;
+    a_notice_is_merged_with_a_step, 2, 100;
     a_callback_of_a_pass_runs_beside_another, 2, 100;
     a_gate_over_two_shards_comes_after_both, 2, 20;
     a_waiter_learns_of_a_message_that_is_not_read, 2, 100;
     a_waiter_learns_of_a_source_that_is_being_listed, 2, 100;
     a_source_that_the_sweeper_forgets_is_numbered, 2, 100;
     two_waiters_of_the_clock_wake, 2, 100;
-    a_stamped_send_wakes_after_the_fast_path, 2, 100;
+    a_stamped_send_wakes_after_a_step, 2, 100;
 }
 
 /// A channel whose first message was received. So the lane's wake-up flag is clear.
@@ -182,7 +182,7 @@ fn a_notice_and_a_run_come_in_the_order_of_their_numbers() {
 }
 
 /// The notice gets its number between the receiver's look into the inbox and its claim.
-fn a_notice_is_merged_with_the_fast_path() {
+fn a_notice_is_merged_with_a_step() {
     must_reach(&["the notice is first", "the message is first"]);
     let engine = engine(1, 1);
     let (mut tx, mut rx) = used_channel(&engine);
@@ -268,7 +268,7 @@ fn two_waiters_of_the_clock_wake() {
 }
 
 /// The sender finds the shard held by the receiver, which assigns the number without a pass.
-fn a_stamped_send_wakes_after_the_fast_path() {
+fn a_stamped_send_wakes_after_a_step() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = used_channel(&engine);
     let sender = thread::spawn(move || (tx.send_stamped(1).unwrap(), tx));

@@ -62,7 +62,7 @@ fn a_send_beside_a_close_is_counted_or_refused() {
     assert_eq!(dropped.load(Ordering::Relaxed), 1);
 }
 
-/// The drop reserves the number of the last message.
+/// The drop allots the number of the last message.
 fn a_sender_that_is_dropped_beside_a_close_has_its_message_counted() {
     let engine = engine(2, 2);
     let (mut tx, rx) = engine.channel();

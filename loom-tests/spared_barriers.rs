@@ -19,7 +19,7 @@ use crate::tasks::{ThreadWaker, block_on, poll};
 models! {
     a_full_lane_meets_the_step_of_its_receiver, 3, 1500;
     a_full_lane_meets_a_pass, 2, 200;
-    a_full_lane_meets_a_reservation, 2, 200;
+    a_full_lane_meets_an_allotment, 2, 200;
     a_lane_that_is_full_of_stamps_wakes_its_task, 3, 1000;
     a_young_lane_meets_the_drop_of_its_receiver, 3, 10000;
     a_young_lane_meets_the_close_of_its_receiver, 2, 250;
@@ -66,8 +66,8 @@ fn a_full_lane_meets_a_pass() {
     frees_the_slot(full_lane(&engine), || _ = engine.pass());
 }
 
-/// The sweep reserves the number, and the receiver hands it out.
-fn a_full_lane_meets_a_reservation() {
+/// The sweep allots the number, and the receiver hands it out.
+fn a_full_lane_meets_an_allotment() {
     must_reach(&["parked without the barrier"]);
     let engine = engine(1, 2);
     frees_the_slot(full_lane(&engine), || sweep(&engine));

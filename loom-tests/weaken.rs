@@ -109,7 +109,7 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("lane.stall.fence=AcqRel", "lane.head.light=none", FULL_LANE_WAKES),
     ("lane.stall.fence=none", "lane.head.light=none", FULL_LANE_WAKES),
     ("lane.stall.fence=none", "lane.head.light=none", "a_full_lane_meets_a_pass"),
-    ("lane.stall.fence=none", "lane.head.light=none", "a_full_lane_meets_a_reservation"),
+    ("lane.stall.fence=none", "lane.head.light=none", "a_full_lane_meets_an_allotment"),
     // The fence of a pass releases its runs, too. It does not release the shard's description, which is written later.
     (
         "pass.finished.publish=Relaxed",

@@ -334,10 +334,10 @@ fn a_receiver_that_is_dropped_frees_the_cells_of_its_backlog() {
 }
 
 #[test]
-fn the_reservations_of_senders_that_take_turns_leave_no_memory() {
+fn the_allotments_of_senders_that_take_turns_leave_no_memory() {
     let engine = Engine::builder().capacity(1 << 14).build().unwrap();
     let ((first, one), (second, other)) = (engine.channel::<u8>(), engine.channel());
-    // In order, the lanes would open, and then need no reservation.
+    // In order, the lanes would open, and then need no allotment.
     let inputs = [one, other].map(Receiver::unordered);
     let (mut senders, mut merge) = ([first, second], Merge::new(inputs).unwrap());
     let mut round = |len: usize| {

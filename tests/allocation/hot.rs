@@ -193,7 +193,7 @@ fn a_merge_reads_two_channels_and_a_sender_waits_for_its_numbers() {
     assert_hot(&[sender, receiver], || ());
 }
 
-/// The receiver begins when the lane is full, so each slot has its reservation.
+/// The receiver begins when the lane is full, so each slot has its allotment.
 #[test]
 fn each_message_is_stamped() {
     let engine = Engine::new();

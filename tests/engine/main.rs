@@ -33,8 +33,8 @@ mod lane {
 
 /// When a message gets its sequence number.
 mod dispatcher {
+    mod allotments;
     mod fairness;
-    mod reservations;
     mod stamps;
 }
 
@@ -135,10 +135,10 @@ mod whole {
 mod cost {
     mod barriers;
     mod bystanders;
-    mod fast_path;
     mod fences;
     mod lane_reads;
     mod pauses;
+    mod steps;
     mod streams;
     mod sweeps;
     mod topology;

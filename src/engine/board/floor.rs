@@ -59,10 +59,10 @@ impl Floor {
         self.cap_below(clock, clock)
     }
 
-    /// Returns how much of a clock is handed out, if numbers above `reserved_above` may be reserved.
+    /// Returns how much of a clock is handed out, if numbers above `allotted_above` may be allotted.
     #[inline]
-    pub(super) fn cap_below(&self, clock: u64, reserved_above: u64) -> u64 {
-        let floor = self.read().min(reserved_above);
+    pub(super) fn cap_below(&self, clock: u64, allotted_above: u64) -> u64 {
+        let floor = self.read().min(allotted_above);
         if floor >= clock {
             return clock;
         }

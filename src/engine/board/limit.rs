@@ -12,7 +12,7 @@
 //! clock, as it takes the [floor](super::floor). The holder of the shard raises it to the number up to which it has
 //! handed everything out.
 //!
-//! **No claim is left without a limit.** A reservation is decided before the holder lifts the limit. The writer of an
+//! **No claim is left without a limit.** An allotment is decided before the holder lifts the limit. The writer of an
 //! open lane claims at any time: it announces its stamp, passes a fence, and then reads the limit. If it finds SET, the
 //! holder finds the stamp after its own fence. Otherwise the writer sets the limit, and so the holder fails to lift it.
 //!
@@ -35,7 +35,7 @@ const SHIFT: u32 = 2;
 #[derive(Default)]
 pub(crate) struct Limit(AtomicU64);
 
-/// What the limit was before a claimer listed its reservation.
+/// What the limit was before a claimer listed its allotment.
 #[derive(Clone, Copy)]
 pub(crate) struct Epoch(u64);
 
@@ -75,10 +75,10 @@ impl Limit {
         Epoch(self.load())
     }
 
-    /// Sets the limit for a listed reservation, whose numbers will be above `clock`. False if a holder has come.
-    pub(crate) fn set_for_reservation(&self, Epoch(epoch): Epoch, clock: u64) -> bool {
+    /// Sets the limit for a listed allotment, whose numbers will be above `clock`. False if a holder has come.
+    pub(crate) fn set_for_allotment(&self, Epoch(epoch): Epoch, clock: u64) -> bool {
         let set = |word| (word == epoch && word & SET == 0).then(|| set_at(clock));
-        // Relaxed, both: the claim releases it. A limit that is set stays until a holder has decided the reservation.
+        // Relaxed, both: the claim releases it. A limit that is set stays until a holder has decided the allotment.
         self.0.try_update(Relaxed, Relaxed, set).map_or_else(|word| word & SET != 0, |_| true)
     }
 
@@ -103,7 +103,7 @@ impl Limit {
         }
     }
 
-    // The holder's side. It has handed out all reservations.
+    // The holder's side. It has handed out all allotments.
 
     /// Lifts the limit of a shard without open lanes. `nth` counts the calls that lift it.
     pub(crate) fn lift(&self, nth: u32) {
@@ -140,7 +140,7 @@ mod tests {
     fn a_limit_caps_only_higher_clocks_wherever_the_engine_has_begun() {
         for seq in [5, (1 << 62) - 1, 1 << 62, (1 << 63) + (1 << 59)] {
             let limit = Limit::default();
-            assert!(limit.set_for_reservation(limit.epoch(), seq));
+            assert!(limit.set_for_allotment(limit.epoch(), seq));
             let caps = [seq - 5, seq, seq + 1, seq + (1 << 59)].map(|clock| limit.cap(clock));
             assert_eq!(caps, [seq - 5, seq, seq, seq]);
 

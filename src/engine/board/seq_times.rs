@@ -101,7 +101,7 @@ impl SeqTimes {
     /// Adds a pass that began at `at` and assigned the numbers from `first` on. Calls of this do not overlap.
     pub fn add(&self, first: u64, at: u64) {
         let len = self.own_state().1;
-        // A claimer of a reservation reads the time without the shard's lock.
+        // A claimer of an allotment reads the time without the shard's lock.
         let at = len.checked_sub(1).map_or(at, |last| self.get(last).at.max(at));
         if len == TIME_SAMPLES {
             self.rewrite(|_| self.thin_out(at));

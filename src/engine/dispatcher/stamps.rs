@@ -150,7 +150,7 @@ impl OpenLanes {
 
     /// Hands out the stamps up to a number that the look covers. Returns the lowest of them.
     ///
-    /// No reservation up to that number is left.
+    /// No allotment up to that number is left.
     pub(super) fn hand_out(
         &mut self,
         up_to: u64,
@@ -194,7 +194,7 @@ impl OpenLanes {
         lowest
     }
 
-    /// Adds the stamps up to a number to the claims of reservations, which can lie between them. Sorts all of these.
+    /// Adds the stamps up to a number to the claims of allotments, which can lie between them. Sorts all of these.
     pub(super) fn add_to_claims(
         &self,
         claims: &mut Claims,

@@ -1,6 +1,6 @@
 //! A shard's dispatcher, behind the lock that is on the shard's board.
 //!
-//! The lock shares its cache line with the floor, and with all else that the fast path needs of the shard. So a
+//! The lock shares its cache line with the floor, and with all else that a step needs of the shard. So a
 //! receiver that has a shard to itself touches no memory of the dispatcher. It leaves its last number in the lock. Each
 //! other holder [opens](DispatcherCell::open) the dispatcher, which takes that number over.
 
@@ -26,7 +26,7 @@ impl DispatcherCell {
         Self { board, dispatcher: UnsafeCell::new(dispatcher) }
     }
 
-    /// Lends the dispatcher to the holder of the lock. The fast path looks into its inbox again afterwards.
+    /// Lends the dispatcher to the holder of the lock. A step looks into its inbox again afterwards.
     ///
     /// # Panics
     ///
@@ -36,7 +36,7 @@ impl DispatcherCell {
         assert!(held.is_of(&self.board.lock), "the lock of another shard");
         let mut guard = DispatcherGuard { held, dispatcher: &self.dispatcher };
         if let Some(last) = guard.held.take() {
-            guard.note_fast_path(last.get());
+            guard.note_step(last.get());
         }
         guard
     }

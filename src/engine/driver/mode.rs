@@ -55,7 +55,7 @@ use crate::sync::{self, Polling};
 ///   is not full, and a receiver's `is_closed` after its last source has ended.
 /// - A waiter for the clock waits for the thread that has the sweeper's list, whichever channel that thread uses. That
 ///   can be another waiter, a busy receiver, a call of `Engine::pass`, or the drop of a sender.
-/// - A claim that a reader can look up, such as a reservation, takes one of the engine's 13 *places for claims* for a
+/// - A claim that a reader can look up, such as an allotment, takes one of the engine's 13 *places for claims* for a
 ///   few instructions. It waits if suspended threads have all of them.
 /// - While over 1,024 changes wait for another thread's pass, a call that adds one, such as the drop of a receiver,
 ///   sleeps for about 70 µs.

@@ -286,7 +286,7 @@ impl<T> Producer<T> {
             self.allocate(Rings::new(self.lane.capacity, size_of::<T>()));
             if self.state().has_bell() {
                 // The first message allocates anyway, and so a later one need not.
-                self.state().prepare_reservations();
+                self.state().prepare_allotments();
             }
         } else if self.group.is_some() {
             self.reclaim_on_look(demand, old);

@@ -421,7 +421,7 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         let (mut next, mut closed) = self.look_for_event();
         // A message that a sweep has numbered is the better answer than the clock before it. The pass can also move
         // the clock, so the whole look is repeated.
-        if matches!(next, Some(Next::Clock(_))) && self.shard.request_pass_for_reserved() {
+        if matches!(next, Some(Next::Clock(_))) && self.shard.request_pass_for_allotted() {
             (next, closed) = self.look_for_event();
         }
         self.last_clock_returned |= closed;

@@ -336,7 +336,7 @@ impl GroupState {
     /// Whether the group has no member that it counts. From now on, it wakes its writers when that becomes true.
     pub(super) fn is_empty(&self) -> bool {
         let mut lists = self.lock_without_closed();
-        lists.is_watched = true;
+        lists.has_close_waiter = true;
         lists.len() == 0
     }
 
@@ -395,7 +395,7 @@ impl GroupState {
         lists.forget_dropped_outboxes();
         let mut parkers: SmallVec<[_; 4]> =
             lists.outbox_parkers.iter().filter_map(Weak::upgrade).collect();
-        if lists.is_watched && lists.len() == 0 {
+        if lists.has_close_waiter && lists.len() == 0 {
             parkers.extend(self.backlog.parkers());
         }
         drop(lists);
@@ -475,7 +475,7 @@ struct MemberLists {
     /// Where outboxes park that wait for a free slot at any member.
     outbox_parkers: Vec<Weak<Parker>>,
     /// A writer has waited until the group has no member.
-    is_watched: bool,
+    has_close_waiter: bool,
 }
 
 #[derive(Clone)]

@@ -1,7 +1,7 @@
 //! The wait until a lane has no receiver: it is closed, or its group has no member.
 //!
 //! Each component that closes a lane, or ends a membership, wakes the lane's parker. So a `Sender` or a `Broadcaster`
-//! waits there. The parker of a shared lane belongs to its queue, which wakes its *watchers* in turn.
+//! waits there. The parker of a shared lane belongs to its queue, which wakes its *close waiters* in turn.
 
 use std::future::poll_fn;
 use std::task::Waker;
@@ -111,11 +111,11 @@ impl<T: Send + 'static> Writer<T> {
 }
 
 /// The queue of a shared lane, without the type of its messages.
-pub(super) trait WatchedQueue: Sync {
+pub(super) trait QueueOfLane: Sync {
     /// Has the queue wake this waker once, when the lane may have no receiver. Returns an id for its removal.
-    fn add_watcher(&self, waker: Waker) -> u64;
+    fn add_close_waiter(&self, waker: Waker) -> u64;
 
-    fn remove_watcher(&self, id: u64);
+    fn remove_close_waiter(&self, id: u64);
 }
 
 /// The condition that a lane is closed, or leads to a group without members.
@@ -125,8 +125,8 @@ pub(super) struct NoReceiver<'a> {
     group: Option<&'a GroupState>,
     /// A writer that was closed from the beginning has no flag that says so.
     was_closed: bool,
-    queue: Option<&'a dyn WatchedQueue>,
-    /// The place among the watchers of the queue. Dropping the condition frees it.
+    queue: Option<&'a dyn QueueOfLane>,
+    /// The place among the close waiters of the queue. Dropping the condition frees it.
     id: Option<u64>,
 }
 
@@ -140,7 +140,7 @@ impl<'a> NoReceiver<'a> {
         Self { shard, lane, group, was_closed, queue: None, id: None }
     }
 
-    pub(super) fn in_queue(mut self, queue: &'a dyn WatchedQueue) -> Self {
+    pub(super) fn in_queue(mut self, queue: &'a dyn QueueOfLane) -> Self {
         self.queue = Some(queue);
         self
     }
@@ -172,12 +172,12 @@ impl Condition for NoReceiver<'_> {
 
     fn announce(&mut self, parker: &Arc<Parker>) -> bool {
         self.withdraw();
-        self.id = self.queue.map(|queue| queue.add_watcher(parker.waker()));
+        self.id = self.queue.map(|queue| queue.add_close_waiter(parker.waker()));
         false
     }
 
     fn withdraw(&mut self) {
-        self.queue.zip(self.id.take()).inspect(|(queue, id)| queue.remove_watcher(*id));
+        self.queue.zip(self.id.take()).inspect(|(queue, id)| queue.remove_close_waiter(*id));
     }
 }
 

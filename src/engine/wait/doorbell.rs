@@ -43,7 +43,7 @@ pub(crate) struct RungKeys {
     word: u64,
     high: Vec<u32>,
     /// The bit of the lane whose tail the receiver reads anyway, or 0.
-    watched: u64,
+    polled: u64,
 }
 
 impl Doorbell {
@@ -72,12 +72,12 @@ impl Doorbell {
         key < DOORBELL_KEYS && self.word.load(Relaxed) & 1 << key != 0
     }
 
-    /// Whether a bit is set here, or in `taken`. The bit of a [watched](RungKeys::watch) lane may be ignored.
+    /// Whether a bit is set here, or in `taken`. The bit of a [polled](RungKeys::set_polled) lane may be ignored.
     #[inline]
     pub(crate) fn has_rung(&self, taken: &RungKeys) -> bool {
         // Relaxed: a caller that knows of a message has synchronised with its sender. One that parks has passed a
         // fence.
-        self.word.load(Relaxed) & !taken.watched | taken.word != 0
+        self.word.load(Relaxed) & !taken.polled | taken.word != 0
     }
 
     /// Calls `each` with the keys that are set here or in `taken`, and takes none.
@@ -112,13 +112,13 @@ impl Doorbell {
 impl RungKeys {
     /// Notes the one lane whose tail the receiver reads in each look. Its bit need not be taken after each message.
     #[inline]
-    pub(crate) fn watch(&mut self, key: Option<u32>) {
-        self.watched = key.filter(|&key| key < DOORBELL_KEYS).map_or(0, |key| 1 << key);
+    pub(crate) fn set_polled(&mut self, key: Option<u32>) {
+        self.polled = key.filter(|&key| key < DOORBELL_KEYS).map_or(0, |key| 1 << key);
     }
 
     #[inline(always)]
-    pub(super) fn watches(&self, key: u32) -> bool {
-        self.watched == 1 << key.min(DOORBELL_KEYS)
+    pub(super) fn is_polled(&self, key: u32) -> bool {
+        self.polled == 1 << key.min(DOORBELL_KEYS)
     }
 
     #[inline(always)]

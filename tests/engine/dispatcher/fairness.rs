@@ -19,7 +19,7 @@ const PASSES: u64 = 1;
 /// Messages of each other source that can get their numbers first in that pass.
 const BURST: u64 = 1024;
 
-/// Messages that a receiver on the fast path receives before its other lanes have had a pass,
+/// Messages that a receiver that steps receives before its other lanes have had a pass,
 const SHORT_WAYS: u64 = 64;
 
 /// and, if only one lane sends to it, before all other lanes have had a pass.
@@ -152,7 +152,7 @@ const WAYS: [fn(&mut Receiver<u64>) -> u64; 4] = [
     },
 ];
 
-/// Goal: a receiver on the fast path of one busy lane soon reads its other lanes, too. Method: one thread, so that each
+/// Goal: a receiver that steps through one busy lane soon reads its other lanes, too. Method: one thread, so that each
 /// message is there when the receiver asks; each way to wait, in each phase.
 #[test]
 fn the_short_way_forgets_no_lane_of_its_own() {
@@ -184,7 +184,7 @@ fn the_short_way_forgets_no_lane_of_its_own() {
     });
 }
 
-/// Goal: the fast path does not delay other receivers either. Method: as above; the rare message is for another
+/// Goal: a step does not delay other receivers either. Method: as above; the rare message is for another
 /// receiver, which does not ask.
 #[test]
 fn the_short_way_forgets_no_other_receiver() {

@@ -86,7 +86,7 @@ fn the_cells_grow_with_a_backlog_at_any_capacity() {
 
 /// The holder turns a few stamps into claims. It writes many as runs of their own.
 #[test]
-fn stamps_between_reservations_keep_their_order() {
+fn stamps_between_allotments_keep_their_order() {
     for between in [0, 1, 2, 3, 70] {
         let engine = Engine::new();
         let (first, mut rx) = open_channel(&engine);

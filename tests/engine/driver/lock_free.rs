@@ -1,4 +1,4 @@
-//! A `Sender` never holds its shard: it posts its join and its end, and reserves its own numbers.
+//! A `Sender` never holds its shard: it posts its join and its end, and allots its own numbers.
 //!
 //! `tests/suspended` has the promise that follows from that. So a pass in these tests is no mere cost: a sender that is
 //! suspended in a pass would stop the other senders.
@@ -8,7 +8,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use mainspring::error::AddressError;
-use mainspring::parts::{self, BareReservation, ClockCell};
+use mainspring::parts::{self, BareAllotment, ClockCell};
 use mainspring::{Drive, Engine, Event, Notice, Receiver, Seq, TryRecvError};
 use parking_lot::Mutex;
 
@@ -124,8 +124,8 @@ fn a_send_wakes_a_waiter_for_the_clock_without_a_pass() {
 #[test]
 fn the_holder_ends_all_claims_that_are_under_way() {
     let (clock, first, second) =
-        (ClockCell::new(0), BareReservation::new(0, 0..2), BareReservation::new(1, 0..3));
-    let settle = || assert_eq!(BareReservation::settle(&[&first, &second], &clock), [2]);
+        (ClockCell::new(0), BareAllotment::new(0, 0..2), BareAllotment::new(1, 0..3));
+    let settle = || assert_eq!(BareAllotment::settle(&[&first, &second], &clock), [2]);
     assert_eq!(first.claim(&clock, || assert_eq!(second.claim(&clock, settle), None)), None);
     assert_eq!(clock.now(), 2);
 }
@@ -134,10 +134,10 @@ fn the_holder_ends_all_claims_that_are_under_way() {
 #[test]
 fn the_holder_takes_over_no_range_that_has_its_numbers() {
     let (clock, swept, own) =
-        (ClockCell::new(0), BareReservation::new(0, 0..1), BareReservation::new(0, 0..2));
+        (ClockCell::new(0), BareAllotment::new(0, 0..1), BareAllotment::new(0, 0..2));
     let win_and_settle = || {
         assert_eq!(own.claim(&clock, || ()), Some(2));
-        assert_eq!(BareReservation::settle(&[&swept, &own], &clock), [2]);
+        assert_eq!(BareAllotment::settle(&[&swept, &own], &clock), [2]);
     };
     assert_eq!((swept.claim(&clock, win_and_settle), clock.now()), (None, 2));
 }
@@ -181,8 +181,8 @@ fn a_notice_is_delivered_by_the_pass_that_ends_the_last_source() {
     assert_eq!(rx.try_recv(), Err(TryRecvError::Closed));
 }
 
-/// The sender has found the shard held, and has reserved nothing. The receiver claims the number before the pass that
-/// the sender has requested. No model gets here: there, a sender lists its reservation before it looks at the lock.
+/// The sender has found the shard held, and has allotted nothing. The receiver claims the number before the pass that
+/// the sender has requested. No model gets here: there, a sender lists its allotment before it looks at the lock.
 #[test]
 fn a_receiver_that_numbers_a_single_message_wakes_its_stamping_sender() {
     let (mut tx, mut rx) = used_channel(&Engine::new());

@@ -145,9 +145,9 @@ fn a_waiting_stage_wakes_for_its_message_after_other_traffic() {
     }
 }
 
-/// The receiver ahead does not read, and a sweep has reserved the number of its message.
+/// The receiver ahead does not read, and a sweep has allotted the number of its message.
 #[test]
-fn a_stage_behind_a_reserved_message_wakes_after_other_traffic() {
+fn a_stage_behind_an_allotted_message_wakes_after_other_traffic() {
     let engine = Engine::new();
     let ((mut to_first, mut first), (mut tx, mut second)) = (engine.channel(), engine.channel());
     second.behind(&[first.progress()]).unwrap();

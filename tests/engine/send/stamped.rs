@@ -22,7 +22,7 @@ fn a_merge_gets_single_messages_with_the_numbers_that_their_senders_were_told() 
     }
 }
 
-/// The step that hands out the reservation leaves the plain message without a number.
+/// The step that hands out the allotment leaves the plain message without a number.
 #[test]
 fn a_batch_has_the_plain_message_behind_a_stamped_one() {
     let (mut tx, mut rx) = used_channel(&Engine::new());

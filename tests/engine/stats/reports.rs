@@ -70,7 +70,7 @@ fn the_engine_is_counted() {
 }
 
 /// Goal: messages that a receiver numbers itself are counted apart from the passes, and both are in the mean. Method:
-/// messages that are there when the receiver asks, in an engine with the fast path, and in two without it.
+/// messages that are there when the receiver asks, in an engine with steps, and in two without it.
 #[test]
 fn short_ways_are_counted() {
     to_the_end(|| {

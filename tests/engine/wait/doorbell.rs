@@ -115,7 +115,7 @@ fn a_busy_lane_does_not_delay_a_new_lane() {
 }
 
 #[test]
-fn a_run_in_the_inbox_comes_before_the_fast_path() {
+fn a_run_in_the_inbox_comes_before_a_step() {
     let engine = small_engine();
     let (mut tx, mut rx) = engine.channel();
     (0..3).for_each(|value| pass_on(&mut tx, &mut rx, value));

@@ -57,10 +57,10 @@ fn a_parked_stream_wakes_for_a_new_dependency() {
     assert_eq!(poll_next(&mut desk, &waker), Poll::Ready(None));
 }
 
-/// Goal: an idle receiver stays at the clock beside a reservation that is for no receiver. Method: it has left a group,
+/// Goal: an idle receiver stays at the clock beside an allotment that is for no receiver. Method: it has left a group,
 /// and a sweep reserves numbers for the group's broadcasts. It has read the end of its membership, or not.
 #[test]
-fn a_reservation_for_no_receiver_blocks_none() {
+fn an_allotment_for_no_receiver_blocks_none() {
     let engine = Engine::new();
     let ((_to_audit, mut audit), (mut to_desk, mut desk)) = (engine.channel(), engine.channel());
     let progress = audit.progress();

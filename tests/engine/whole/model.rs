@@ -120,9 +120,9 @@ fn a_pass_of_the_engine_numbers_what_another_shard_has_left() {
     replay(setup, &ops);
 }
 
-/// Goal: a second message takes the fast path beside receivers without a sender. Method: by hand.
+/// Goal: a second message takes a step beside receivers without a sender. Method: by hand.
 #[test]
-fn a_receiver_without_a_sender_does_not_disturb_the_fast_path() {
+fn a_receiver_without_a_sender_does_not_disturb_a_step() {
     let setup = Setup { capacity: 1, inbox: 1, callers: true, start: 0, settle: false, ending: 0 };
     let receiver = Op::Receiver { boxed: false, capacity: 1, inbox: 1 };
     let (send, receive) = (Op::Send { tx: 0 }, Op::TryRecv { rx: 0 });
@@ -153,7 +153,7 @@ fn a_receiver_that_has_said_closed_in_a_batch_tells_no_further_clock() {
     replay(setup, &ops);
 }
 
-/// Goal: a receiver is told the last move of the clock. Method: by hand, the call finds a reserved number in its shard,
+/// Goal: a receiver is told the last move of the clock. Method: by hand, the call finds an allotted number in its shard,
 /// and the pass that it runs for that numbers a further message of another receiver.
 #[test]
 fn the_clock_of_an_event_includes_the_pass_of_its_own_call() {
@@ -176,10 +176,10 @@ fn the_clock_of_an_event_includes_the_pass_of_its_own_call() {
     replay(setup, &ops);
 }
 
-/// Goal: a receiver is not caught up beyond a reservation that may be its own. Method: by hand, an outbox unites two
-/// shards. A full lane to one receiver reserves its numbers, and the other receiver gets a message without a number.
+/// Goal: a receiver is not caught up beyond an allotment that may be its own. Method: by hand, an outbox unites two
+/// shards. A full lane to one receiver allots its numbers, and the other receiver gets a message without a number.
 #[test]
-fn a_reservation_for_a_neighbour_limits_a_receiver_with_an_unread_message() {
+fn an_allotment_for_a_neighbour_limits_a_receiver_with_an_unread_message() {
     let setup = Setup { capacity: 1, inbox: 1, callers: true, start: 0, settle: false, ending: 0 };
     let (sender, send) = (Op::Sender { rx: 0 }, Op::Send { tx: 1 });
     let ops = [

@@ -153,7 +153,7 @@ fn a_merge_drops_the_inputs_that_have_ended() {
     }
 }
 
-/// Goal: the fast path does not replace a run that a look has begun, whose messages would get other numbers.
+/// Goal: a step does not replace a run that a look has begun, whose messages would get other numbers.
 #[test]
 fn a_spin_keeps_the_run_that_the_last_look_has_begun() {
     let (mut tx, mut rx) = Engine::new().channel();

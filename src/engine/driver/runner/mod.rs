@@ -108,9 +108,9 @@ pub(crate) trait Condition {
 #[derive(Clone, Copy)]
 pub(crate) enum Numbering<'a> {
     Passes,
-    /// The writer of a lane with a bell reserves the numbers of that lane.
+    /// The writer of a lane with a bell allots the numbers of that lane.
     OwnLane(&'a Arc<LaneState>),
-    /// A waiter for the clock, or for a progress, reserves numbers by its sweeps.
+    /// A waiter for the clock, or for a progress, allots numbers by its sweeps.
     Sweeps,
 }
 
@@ -226,7 +226,7 @@ impl Shard {
             _ if caller == Caller::Task && self.task_skips_passes(policy) => {}
             Numbering::OwnLane(lane) => {
                 self.board.requests.add(1);
-                self.reserve_own(lane);
+                self.allot_own(lane);
             }
             _ if policy.is_locked => {}
             _ => {
@@ -350,7 +350,7 @@ impl Shard {
         } else if policy.passes == Passes::ForNumber
             && let Numbering::OwnLane(lane) = condition.numbering()
         {
-            self.try_reserve_own(lane);
+            self.try_allot_own(lane);
         }
         is_worthwhile
     }

@@ -10,12 +10,12 @@
 //! no inbox entry can mean a later lane.
 //!
 //! This file goes on with how lanes come and go, when the receiver closes, what a close of the engine waits for, the
-//! count of unread messages, and reports. [`table`] has the table of lanes, [`watch`] the list of those without a bell,
+//! count of unread messages, and reports. [`table`] has the table of lanes, [`tails`] the list of those without a bell,
 //! and [`jobs`] what the workers of a shared receiver are doing.
 
 mod jobs;
 mod table;
-mod watch;
+mod tails;
 
 use std::any::Any;
 use std::cell::Cell;
@@ -47,11 +47,11 @@ use crate::sync::{
     Arc, Count, DenseSlab, ENTRIES_KEPT, Mutex, back_off_while, shrink_table, unique_id,
 };
 use table::{Order, Table, TableState, Update};
-use watch::WATCHED_MAX;
+use tails::TAILS_MAX;
 
 pub(crate) use jobs::Jobs;
 pub(crate) use table::Incoming;
-pub(super) use watch::Watch;
+pub(super) use tails::Tails;
 
 /// What a receiver is made with. A group keeps that for its subscribers.
 #[derive(Clone, Copy, Debug)]
@@ -491,7 +491,7 @@ impl Endpoint {
     /// Does now what the first message of a lane with a bell should not have to do.
     fn prepare_lane<T: Send + 'static>(&self, shard: &Shard, lane: &Arc<Lane<T>>, is_first: bool) {
         if self.prefaults {
-            lane.state().prepare_all_reservations(lane.capacity());
+            lane.state().prepare_all_allotments(lane.capacity());
             lane.state().expect_stamps();
             shard.list_lane(lane.state());
         }
@@ -855,23 +855,23 @@ impl Endpoint {
         }
         let is_done =
             |cell: &Arc<ProgressCell>| !self.has_open_job().unwrap_or_else(|| !cell.is_caught_up());
-        state.is_internal || self.held(state) == 0 && state.watched_progress().is_none_or(is_done)
+        state.is_internal || self.held(state) == 0 && state.awaited_progress().is_none_or(is_done)
     }
 
     /// Whether the receiver may still work on a message, of which no `Progress` tells: it has had one, and does not
     /// wait for the next.
     pub(crate) fn may_be_at_work(&self) -> bool {
         let state = self.table.lock();
-        let is_unwatched =
-            !state.has_left && !state.is_internal && state.watched_progress().is_none();
+        let is_unawaited =
+            !state.has_left && !state.is_internal && state.awaited_progress().is_none();
         let is_idle = self.is_lent.get() == 0 && self.inbox.parker().has_waiter();
-        is_unwatched && state.received() > 0 && !is_idle
+        is_unawaited && state.received() > 0 && !is_idle
     }
 
     /// Whether the program holds a `Progress` of the receiver, and that has not handled all its messages.
     pub(crate) fn is_unfinished(&self) -> bool {
         let state = self.table.lock();
-        let cell = state.watched_progress().filter(|_| state.is_progress_public && !state.has_left);
+        let cell = state.awaited_progress().filter(|_| state.is_progress_public && !state.has_left);
         cell.is_some_and(|cell| self.has_open_job().unwrap_or_else(|| cell.has_unhandled_message()))
     }
 
@@ -903,7 +903,7 @@ impl TableState {
     }
 
     /// Returns the receiver's progress if there is a `Progress` of it. Then a message counts only when it is handled.
-    fn watched_progress(&self) -> Option<&Arc<ProgressCell>> {
+    fn awaited_progress(&self) -> Option<&Arc<ProgressCell>> {
         self.progress.as_ref().filter(|cell| cell.handles.get() > 0)
     }
 }
@@ -1056,7 +1056,7 @@ impl TableState {
     }
 
     fn leaves_lanes_to_passes(&self, shard: &Shard) -> bool {
-        self.without_bell.len() > WATCHED_MAX && shard.hands_out_all_in_a_pass()
+        self.without_bell.len() > TAILS_MAX && shard.hands_out_all_in_a_pass()
     }
 
     fn depth(&mut self, shard: &Shard, active: ActiveKeys<'_>, is_pass_due: IsPassDue<'_>) -> u64 {
@@ -1154,7 +1154,7 @@ impl AnyReceiver for Endpoint {
         let shard = self.shard.upgrade()?;
         if shard.time_origin().is_some() && !shard.has_only_senders() {
             // A broadcast, or a message of an outbox, has an age only when it is handed out.
-            shard.request_pass_for_reserved();
+            shard.request_pass_for_allotted();
         }
         // Read before the receiver reports. If it has handled everything that it was given, it has reached this clock.
         let clock = shard.handed_out_to(|| self.has_unassigned());
@@ -1184,7 +1184,7 @@ impl AnyReceiver for Endpoint {
         }
         let is_internal = state.is_internal;
         let with_bell = state.lanes.values().filter(|it| it.has_bell() && !is_internal);
-        let reserved_at = with_bell.filter_map(|it| it.state().reserved_at()).min();
+        let allotted_at = with_bell.filter_map(|it| it.state().allotted_at()).min();
         drop(state);
         stats.hold_back_above(self.released());
 
@@ -1196,7 +1196,7 @@ impl AnyReceiver for Endpoint {
         let age = |seq| shard.elapsed_since(shard.assigned_at(seq)?);
         stats.lag_time = shard.time_origin().and_then(|_| match oldest.filter(|_| !is_internal) {
             Some(seq) => age(seq),
-            None => reserved_at.map_or(Some(Duration::ZERO), |at| shard.elapsed_since(at)),
+            None => allotted_at.map_or(Some(Duration::ZERO), |at| shard.elapsed_since(at)),
         });
         Some(stats)
     }

@@ -3,7 +3,7 @@
 //! A receiver publishes its progress for each message, so it looks for waiters only while they ask for that:
 //!
 //! ```text
-//!   UNWATCHED ──a waiter──▶ REQUESTED ──its heavy barrier──▶ FENCED ──many publications without one──▶ UNWATCHED
+//!   UNFENCED ──a waiter──▶ REQUESTED ──its heavy barrier──▶ FENCED ──many publications without one──▶ UNFENCED
 //! ```
 //!
 //! In each state but the first, the receiver passes a fence and then looks for waiters. A waiter that finds FENCED
@@ -23,7 +23,7 @@ use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use crate::sync::{Arc, Count, FENCED_PROGRESS, Mutex};
 
 /// In `fences`: there is no waiter.
-const UNWATCHED: u8 = 0;
+const UNFENCED: u8 = 0;
 /// In `fences`: a waiter has asked for fences, but the receiver may not know it yet.
 const REQUESTED: u8 = 1;
 /// In `fences`: the receiver passes them.
@@ -79,7 +79,7 @@ impl ProgressCell {
             inbox,
             own: CachePadded::new(OwnProgress {
                 handled: AtomicU64::new(handled),
-                fences: AtomicU8::new(UNWATCHED),
+                fences: AtomicU8::new(UNFENCED),
                 vain_fences: Count::default(),
                 ended_early: OnceBox::new(),
                 is_stage: AtomicBool::new(false),
@@ -110,7 +110,7 @@ impl ProgressCell {
         // Pairs with the heavy barrier of a waiter: the waiter sees the new progress, or the receiver its request.
         light!("progress.light");
         // Relaxed: the barriers order it.
-        if seq == u64::MAX || self.own.fences.load(Relaxed) != UNWATCHED {
+        if seq == u64::MAX || self.own.fences.load(Relaxed) != UNFENCED {
             self.look_for_waiters(seq);
         }
     }
@@ -133,8 +133,8 @@ impl ProgressCell {
         self.own.vain_fences.set(0);
         // Acquire: pairs with `add_waiter`: a waiter that has found FENCED is woken here. Relaxed on failure: the
         // fences go on.
-        let unwatch = ord!("progress.unwatch", Acquire);
-        if self.own.fences.compare_exchange(FENCED, UNWATCHED, unwatch, Relaxed).is_ok()
+        let ending = ord!("progress.end_fences", Acquire);
+        if self.own.fences.compare_exchange(FENCED, UNFENCED, ending, Relaxed).is_ok()
             && self.waiters.has_waiters()
         {
             self.waiters.wake(ALL_REACHED);
@@ -145,11 +145,11 @@ impl ProgressCell {
     pub(crate) fn add_waiter(&self, parker: &Arc<Parker>, seq: u64) -> WaiterId {
         let id = self.waiters.add(parker, seq);
         // Release: pairs with `end_fences`, which then finds the waiter. So this writes also if nothing changes.
-        let before = self.own.fences.fetch_max(REQUESTED, ord!("progress.watch", Release));
+        let before = self.own.fences.fetch_max(REQUESTED, ord!("progress.request_fences", Release));
         if before != FENCED {
             reach_publishers();
         }
-        if before == UNWATCHED {
+        if before == UNFENCED {
             // Relaxed: the barrier orders it. By swap, which passes on what other waiters have released.
             self.own.fences.swap(FENCED, Relaxed);
         }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures_core::Stream;
 
 use super::endpoint::Jobs;
+use super::progress::Outcome;
 use super::{Address, Receiver};
 use crate::engine::clock::Seq;
 use crate::engine::driver::TaskWait;
@@ -19,7 +20,7 @@ use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
 use crate::engine::lane::Worker;
 use crate::engine::wait::Deadline;
 use crate::sync::{Arc, ThreadBudget, cooperative};
-use work_queue::{CallKind, HasOutcome, Outcome, RecvCall, WorkQueue, to_outcome};
+use work_queue::{CallKind, HasResult, RecvCall, RecvResult, WorkQueue, to_recv_result};
 
 /// Receives for several threads or tasks, by `&self`: each message goes to one of them.
 ///
@@ -165,8 +166,8 @@ impl<T: Send + 'static> SharedReceiver<T> {
     pub fn try_recv(&self) -> Result<(Seq, T), TryRecvError> {
         self.finish_job();
         let outcome = self.call(CallKind::Try).unwrap_or_else(|call| {
-            self.queue.address.shard.wait(&mut HasOutcome(&call), None).ok();
-            to_outcome(call.take_outcome())
+            self.queue.address.shard.wait(&mut HasResult(&call), None).ok();
+            to_recv_result(call.take_outcome())
         });
         outcome.inspect(|(seq, _)| self.begin_job(*seq, CallKind::Try))
     }
@@ -307,7 +308,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
 
     /// Returns the outcome of a new call, or the call if it may have to wait.
     #[inline(always)]
-    fn call(&self, kind: CallKind) -> Result<Outcome<T>, Arc<RecvCall<T>>> {
+    fn call(&self, kind: CallKind) -> Result<RecvResult<T>, Arc<RecvCall<T>>> {
         match self.overtake_stream(kind) {
             Some(call) => Err(call),
             None => self.queue.receive(kind),
@@ -325,17 +326,17 @@ impl<T: Send + 'static> SharedReceiver<T> {
             Ok(outcome) => return to_result(outcome),
             Err(call) => call,
         };
-        let is_late = self.queue.address.shard.wait(&mut HasOutcome(&call), deadline).is_err();
+        let is_late = self.queue.address.shard.wait(&mut HasResult(&call), deadline).is_err();
         // A message can come at the last moment.
         if is_late && self.queue.cancel(&call) {
             return Err(RecvTimeoutError::Timeout);
         }
-        to_result(to_outcome(call.take_outcome()))
+        to_result(to_recv_result(call.take_outcome()))
     }
 }
 
 /// The error of a call that has waited: it was not told that there is nothing.
-fn to_result<T>(outcome: Outcome<T>) -> Result<(Seq, T), RecvTimeoutError> {
+fn to_result<T>(outcome: RecvResult<T>) -> Result<(Seq, T), RecvTimeoutError> {
     outcome.map_err(|_| RecvTimeoutError::Closed)
 }
 
@@ -516,7 +517,7 @@ impl<T: Send + 'static> TaskCall<T> {
                     Err(waiting) => call.insert(waiting),
                 },
             };
-            ready!(queue.address.shard.poll(&mut HasOutcome(waiting), task_wait, cx)).ok();
+            ready!(queue.address.shard.poll(&mut HasResult(waiting), task_wait, cx)).ok();
             let waited = call.take().expect("it was there above");
             match queue.accept(&waited) {
                 Err(TryRecvError::Empty) => {}
@@ -803,7 +804,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
         let mut handle = |seq, value| {
             f(seq, value);
             if let Some((jobs, _)) = self.as_worker() {
-                jobs.end(&self.queue.address.shard, seq, super::Outcome::Handled);
+                jobs.end(&self.queue.address.shard, seq, Outcome::Handled);
             }
         };
         handle(first.0, first.1);
@@ -827,7 +828,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
                 return None;
             }
             if let Some(call) = self.queue.overtake(stream, CallKind::Try) {
-                return to_outcome(call.take_outcome()).ok();
+                return to_recv_result(call.take_outcome()).ok();
             }
         }
         self.queue.take_at_once()

@@ -58,7 +58,9 @@ pub(super) struct WorkQueue<T: Send + 'static> {
 }
 
 /// The outcome of a call. Panics if the message's `clone` has panicked.
-pub(super) fn to_outcome<T>(outcome: Option<std::thread::Result<Outcome<T>>>) -> Outcome<T> {
+pub(super) fn to_recv_result<T>(
+    outcome: Option<std::thread::Result<RecvResult<T>>>,
+) -> RecvResult<T> {
     outcome
         .expect("a call that has left the queue has an outcome")
         .unwrap_or_else(|panic| resume_unwind(panic))
@@ -81,7 +83,7 @@ impl<T: Send + 'static> WorkQueue<T> {
     pub(super) fn receive(
         self: &Arc<Self>,
         kind: CallKind,
-    ) -> Result<Outcome<T>, Arc<RecvCall<T>>> {
+    ) -> Result<RecvResult<T>, Arc<RecvCall<T>>> {
         let is_try = kind == CallKind::Try;
         let state = match self.look(is_try) {
             Ok(outcome) => return Ok(outcome),
@@ -122,7 +124,7 @@ impl<T: Send + 'static> WorkQueue<T> {
 
     /// Looks for the outcome of a new call. Returns the locked state if the call has to wait.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn look(self: &Arc<Self>, is_try: bool) -> Result<Outcome<T>, Guard<'_, QueueState<T>>> {
+    fn look(self: &Arc<Self>, is_try: bool) -> Result<RecvResult<T>, Guard<'_, QueueState<T>>> {
         let (mut state, mut sender) = (self.state.lock(), None);
         if let Some(message) = state.take_returned().or_else(|| state.take_at_hand(&mut sender)) {
             drop(state);
@@ -258,7 +260,7 @@ impl<T: Send + 'static> WorkQueue<T> {
     }
 
     /// Takes the outcome of a task's call.
-    pub(super) fn accept(self: &Arc<Self>, call: &Arc<RecvCall<T>>) -> Outcome<T> {
+    pub(super) fn accept(self: &Arc<Self>, call: &Arc<RecvCall<T>>) -> RecvResult<T> {
         let mut state = self.state.lock();
         if state.close_offer(call) {
             state.endpoint.pass_on();
@@ -270,7 +272,7 @@ impl<T: Send + 'static> WorkQueue<T> {
         if may_close {
             self.serve();
         }
-        to_outcome(outcome)
+        to_recv_result(outcome)
     }
 
     /// Ends a call whose future was dropped. Another call gets the message that this one was offered.
@@ -339,7 +341,7 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
     /// Takes the next message, if there is one. Passes over notices. Only a `try_` call waits for another thread's
     /// pass.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn look(&mut self, is_try: bool) -> Outcome<T> {
+    fn look(&mut self, is_try: bool) -> RecvResult<T> {
         loop {
             let receiver = self.receiver();
             let found = if is_try { receiver.try_recv() } else { receiver.try_recv_at_once() };
@@ -353,7 +355,7 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
 
     // Other workers wait while this runs.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn look_for_own_call(mut self, is_try: bool) -> Outcome<T> {
+    fn look_for_own_call(mut self, is_try: bool) -> RecvResult<T> {
         self.is_looking = true;
         let found = self.look(is_try);
         (self.is_looking, self.has_taken) = (false, found.is_ok());
@@ -363,14 +365,14 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
 
     /// Notes a message as unfinished, before the next look moves the progress past it.
     #[inline(always)]
-    fn open_job(&mut self, found: &Outcome<T>) {
+    fn open_job(&mut self, found: &RecvResult<T>) {
         if let (Some(jobs), Ok((seq, _))) = (self.queue.address.endpoint.jobs.get(), found) {
             self.receiver().open_job(jobs, *seq);
         }
     }
 
     /// Takes the next message, or parks the receiver with a waker that serves.
-    fn park(&mut self) -> Outcome<T> {
+    fn park(&mut self) -> RecvResult<T> {
         let waker = Waker::from(self.queue.clone());
         let mut next = unconstrained(poll_fn(|cx| Pin::new(self.receiver()).poll_next(cx)));
         match Pin::new(&mut next).poll(&mut Context::from_waker(&waker)) {
@@ -415,7 +417,7 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
     }
 
     /// Gives what was found to the calls that it concerns. True if the receiver has parked, and went back.
-    fn deliver(&mut self, found: Outcome<T>, tries: Vec<Rank>) -> bool {
+    fn deliver(&mut self, found: RecvResult<T>, tries: Vec<Rank>) -> bool {
         let mut state = self.queue.state.lock();
         let error = match found {
             Ok(message) if state.calls.is_empty() => {
@@ -513,7 +515,7 @@ impl<T: Send + 'static> Wake for WorkQueue<T> {
 // offer that has stayed open for `OFFER_TIME`. The future calls again when it is polled.
 
 /// What was received for a call. A task that gets `Empty` has to call again.
-pub(super) type Outcome<T> = Result<(Seq, T), TryRecvError>;
+pub(super) type RecvResult<T> = Result<(Seq, T), TryRecvError>;
 
 /// A call that waits in the queue until another thread has found its outcome.
 pub(super) struct RecvCall<T> {
@@ -521,7 +523,7 @@ pub(super) struct RecvCall<T> {
     rank: Rank,
     parker: Arc<Parker>,
     /// An error is the panic of the message's `clone`. Set under the lock of the queue.
-    outcome: Mutex<Option<std::thread::Result<Outcome<T>>>>,
+    outcome: Mutex<Option<std::thread::Result<RecvResult<T>>>>,
 }
 
 /// Orders the calls of a queue, and finds one there without a search.
@@ -537,7 +539,7 @@ impl<T> RecvCall<T> {
         self.outcome.lock().is_some()
     }
 
-    pub(super) fn take_outcome(&self) -> Option<std::thread::Result<Outcome<T>>> {
+    pub(super) fn take_outcome(&self) -> Option<std::thread::Result<RecvResult<T>>> {
         self.outcome.lock().take()
     }
 
@@ -552,9 +554,9 @@ impl<T> RecvCall<T> {
 }
 
 /// A call has its outcome. The thread that serves the queue publishes it under a lock, and wakes the call.
-pub(super) struct HasOutcome<'a, T>(pub(super) &'a RecvCall<T>);
+pub(super) struct HasResult<'a, T>(pub(super) &'a RecvCall<T>);
 
-impl<T> Condition for HasOutcome<'_, T> {
+impl<T> Condition for HasResult<'_, T> {
     fn policy(&self) -> Policy {
         // The queue also tells the call of the engine's end.
         Policy {

@@ -216,7 +216,7 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
         let returned =
             finish_publish(self.shard, &mut self.lane.producer, flags & !NEEDS_PASS, count);
         if !returned.is_empty() && self.shard.is_sharded() {
-            // The log keeps the entries of these values. A pass skips them, but a sweep would reserve numbers for them.
+            // The log keeps the entries of these values. A pass skips them, but a sweep would allot numbers for them.
             self.shard.notify_dispatcher(self.log.state(), self.lane.producer.state());
         }
         returned

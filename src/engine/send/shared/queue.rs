@@ -6,7 +6,7 @@ use std::mem;
 use std::ops::{Deref, DerefMut};
 use std::task::{Context, Poll, Wake, Waker};
 
-use super::state::{Effects, LaneOwner, Outcome, QueueState, Request};
+use super::state::{Effects, LaneOwner, QueueState, Request, SendResult};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{
     Backpressure, Condition, Numbering, Policy, Shard, TaskWait, Unfinished,
@@ -15,7 +15,7 @@ use crate::engine::error::SendError;
 use crate::engine::event::Source;
 use crate::engine::lane::{LaneState, ORDERED, WAKE_FLAGS};
 use crate::engine::send::lane_protocol::LOOKS_FOR_HALF;
-use crate::engine::send::no_receiver::WatchedQueue;
+use crate::engine::send::no_receiver::QueueOfLane;
 use crate::engine::send::sender::source_of;
 use crate::engine::send::stamping::{Stamped, TriedStamp};
 use crate::engine::send::writer::Writer;
@@ -96,7 +96,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     /// Has the messages numbered for a `try_` method that has found no place: the receiver may be waiting for them.
     pub(super) fn number_full_lane(self: &Arc<Self>) {
         if self.lane.has_bell() {
-            self.shard().try_reserve_own(&self.lane);
+            self.shard().try_allot_own(&self.lane);
         } else {
             self.shard().await_pass(|| self.lock().needs_pass());
         }
@@ -358,13 +358,13 @@ impl<T: Send + 'static> SharedQueue<T> {
         }
 
         // A sweep that has claimed the number meanwhile wakes no queue, so another look follows the request. A
-        // queue that has not parked goes on for its calls, and for its watchers.
+        // queue that has not parked goes on for its calls, and for its close waiters.
         let goes_on = requests_pass || parked_for.is_none() && state.waits_for().is_some();
         self.run_effects(state, effects);
         if requests_pass {
             *has_requested_pass = true;
             match Numbering::of_writer(&self.lane) {
-                Numbering::OwnLane(lane) => self.shard().reserve_own(lane),
+                Numbering::OwnLane(lane) => self.shard().allot_own(lane),
                 _ => self.shard().request_pass(),
             }
         }
@@ -423,7 +423,7 @@ impl<T: Send + 'static> SharedQueue<T> {
             self.shard().wake_after_bits(&self.lane, wake_flags);
         }
         if run_pass && self.lane.has_bell() {
-            self.shard().try_reserve_own(&self.lane);
+            self.shard().try_allot_own(&self.lane);
         } else if run_pass {
             self.shard().try_pass();
         }
@@ -484,7 +484,7 @@ impl<T: Send + 'static> SharedQueue<T> {
 
     /// Returns the outcome of a call whose wait has ended, and whose value has left the queue unless the engine is
     /// closed.
-    pub(super) fn final_outcome(self: &Arc<Self>, place: &Place) -> Outcome<T> {
+    pub(super) fn final_outcome(self: &Arc<Self>, place: &Place) -> SendResult<T> {
         if !self.has_outcome(place)
             && let Some(value) = self.dequeue(place)
         {
@@ -545,17 +545,17 @@ impl<T: Send + 'static> Wake for SharedQueue<T> {
     }
 }
 
-impl<T: Send + 'static> WatchedQueue for Arc<SharedQueue<T>> {
-    fn add_watcher(&self, waker: Waker) -> u64 {
+impl<T: Send + 'static> QueueOfLane for Arc<SharedQueue<T>> {
+    fn add_close_waiter(&self, waker: Waker) -> u64 {
         let mut state = self.lock();
-        let id = state.add_watcher(waker);
+        let id = state.add_close_waiter(waker);
         // The queue parks, if it has not.
         self.flush(Some(state));
         id
     }
 
-    fn remove_watcher(&self, id: u64) {
-        let waker = self.lock().remove_watcher(id);
+    fn remove_close_waiter(&self, id: u64) {
+        let waker = self.lock().remove_close_waiter(id);
         drop(waker);
     }
 }

@@ -63,28 +63,25 @@ impl World {
         let passes = parts::passes(engine).expect("no other thread uses the engine");
         let short_ways = parts::short_ways(engine);
         let is_short = std::mem::replace(&mut self.short_ways, short_ways) < short_ways;
-        let had_reservation =
-            std::mem::replace(&mut self.has_reservation, parts::has_reservation(engine));
-        let may_reserve = std::mem::take(&mut self.may_reserve) && !self.is_manual;
+        let had_allotment =
+            std::mem::replace(&mut self.has_allotment, parts::has_allotment(engine));
+        let may_allot = std::mem::take(&mut self.may_allot) && !self.is_manual;
         if passes == self.passes {
             let claimed = if self.is_manual { 0 } else { self.marks_with_new_numbers() };
             self.seen += claimed;
             if is_short {
-                assert!(
-                    self.now() > self.seen || had_reservation,
-                    "the fast path had nothing to do"
-                );
+                assert!(self.now() > self.seen || had_allotment, "a step had nothing to do");
                 self.seen = self.now();
             }
-            if may_reserve {
+            if may_allot {
                 self.seen = self.seen.max(self.now());
             }
             assert_eq!(
                 self.now(),
                 self.seen,
-                "the clock moves in passes, on the fast path, for marks, and by reservations"
+                "the clock moves in passes, in a step, for marks, and by allotments"
             );
-            if claimed > 0 || is_short || may_reserve {
+            if claimed > 0 || is_short || may_allot {
                 self.settle_marks();
                 self.stamp_words();
                 self.history.check_clock(self.seen);

@@ -82,7 +82,7 @@ impl World {
         }
     }
 
-    /// One below the next message, or the clock. A reservation for another receiver of the shard can keep a receiver
+    /// One below the next message, or the clock. An allotment for another receiver of the shard can keep a receiver
     /// with an unread message below its numbers, since the call runs no pass.
     pub(crate) fn caught_up_to(&mut self, rx: usize) {
         let Some(rx) = self.live_receiver(rx) else { return };
@@ -91,7 +91,7 @@ impl World {
         let has_unread = |is_own: bool| {
             self.lanes.iter().any(|lane| (lane.rx == rx) == is_own && !lane.unread.is_empty())
         };
-        let may_be_limited = self.has_reservation && has_unread(true) && has_unread(false);
+        let may_be_limited = self.has_allotment && has_unread(true) && has_unread(false);
         let receiver = &mut self.receivers[rx];
         assert!(reached <= now, "caught up to {reached}, beyond the clock at {now}");
         assert!(reached >= receiver.above, "caught up to {reached} after {}", receiver.above);

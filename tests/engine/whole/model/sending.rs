@@ -14,7 +14,7 @@ impl World {
         let (lane, handle) = (self.senders[tx].lane, self.senders[tx].handle);
         let gone = self.is_gone(lane);
         let waits = !gone && self.room(lane) == 0;
-        self.may_reserve = waits;
+        self.may_allot = waits;
         let above = self.now();
         let parcel = self.ledger.parcel();
         let id = parcel.id;
@@ -140,7 +140,7 @@ impl World {
             return;
         }
         // The call sweeps the first messages of other lanes.
-        self.may_reserve = true;
+        self.may_allot = true;
         let result = self.senders[tx].end.as_mut().unwrap().stamped();
         let refused = self.lanes[lane].refused;
         match (self.lanes[lane].last, result) {

@@ -20,11 +20,11 @@ pub(crate) struct World {
     pub(crate) history: History,
     /// Passes and the clock when the model last looked.
     pub(crate) passes: u64,
-    /// How often receivers had taken the fast path when the model last looked.
+    /// How often receivers had taken a step when the model last looked.
     pub(crate) short_ways: u64,
-    pub(crate) has_reservation: bool,
+    pub(crate) has_allotment: bool,
     /// Since the last look, a sender has found its lane full, has asked for a number or a new lane, or was dropped.
-    pub(crate) may_reserve: bool,
+    pub(crate) may_allot: bool,
     /// Since the last pass, a sender may have left its place. That gets its numbers before a new receiver joins.
     pub(crate) may_have_place: bool,
     /// Whether only the schedule runs passes.
@@ -150,8 +150,8 @@ impl World {
             history,
             passes: 0,
             short_ways: 0,
-            has_reservation: false,
-            may_reserve: false,
+            has_allotment: false,
+            may_allot: false,
             may_have_place: false,
             is_manual: !setup.callers,
             seen: setup.start,
@@ -239,7 +239,7 @@ impl World {
         let rx = self.lanes[self.senders[tx].lane].rx;
         let end = self.senders[tx].end.as_ref().unwrap().duplicate();
         // What the sender has sent comes before the messages of the new lane.
-        (self.may_reserve, self.may_have_place) = (true, true);
+        (self.may_allot, self.may_have_place) = (true, true);
         self.take_in_sender(end, rx);
     }
 
@@ -329,7 +329,7 @@ impl World {
         let Some(tx) = self.live_sender(tx) else { return };
         drop(self.senders[tx].end.take());
         let lane = &mut self.lanes[self.senders[tx].lane];
-        (lane.ended, self.may_reserve) = (true, true);
+        (lane.ended, self.may_allot) = (true, true);
         // The last sender leaves its pass to the receiver, which runs it when it is asked.
         self.receivers[lane.rx].end.as_ref().inspect(|end| _ = end.is_closed());
     }

@@ -32,7 +32,7 @@ fn a_repeated_empty_poll_runs_no_pass() {
 }
 
 #[test]
-fn a_loop_over_several_lanes_takes_the_fast_path() {
+fn a_loop_over_several_lanes_takes_a_step() {
     let engine = Engine::new();
     let (mut senders, mut rx) = known_lanes(&engine, 12);
     let passes = parts::shard_passes(&rx.address());

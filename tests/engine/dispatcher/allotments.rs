@@ -111,7 +111,7 @@ fn a_swept_message_comes_before_those_of_other_lanes() {
     rx.recv().unwrap();
     first.send(3).unwrap();
     assert_eq!(sweep(&engine), 3);
-    // The receiver watches this lane, and would take the fast path.
+    // The receiver watches this lane, and would take a step.
     second.send(4).unwrap();
     assert_eq!([rx.recv(), rx.recv()], [Ok((seq(3), 3)), Ok((seq(4), 4))]);
 }

@@ -1,4 +1,4 @@
-//! The fast path: a receiver numbers the messages of its own lane, beside passes, other lanes and clock waiters.
+//! Steps: a receiver numbers the messages of its own lane, beside passes, other lanes and clock waiters.
 //!
 //! A receiver takes it if its last run was short, so each model begins with a received message.
 
@@ -10,16 +10,16 @@ use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
 
 models! {
-    numbers_rise_on_the_fast_path, 2, 1000;
-    o5_on_the_fast_path, 2, 100;
-    o5_after_the_fast_path, 2, 1000;
-    o3_on_the_fast_path, 2, 8;
-    a_wait_for_the_clock_ends_with_the_fast_path, 2, 200;
-    a_request_meets_the_fast_path, 2, 500;
-    the_fast_path_keeps_a_run_that_a_look_has_begun, 2, 1000;
+    numbers_rise_in_a_step, 2, 1000;
+    o5_in_a_step, 2, 100;
+    o5_after_a_step, 2, 1000;
+    o3_in_a_step, 2, 8;
+    a_wait_for_the_clock_ends_with_a_step, 2, 200;
+    a_request_meets_a_step, 2, 500;
+    a_step_keeps_a_run_that_a_look_has_begun, 2, 1000;
 }
 
-/// A receiver that has had one message, and may take the fast path for the next.
+/// A receiver that has had one message, and may take a step for the next.
 fn brisk(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
     let (mut tx, mut rx) = engine.channel();
     tx.send(0).unwrap();
@@ -35,7 +35,7 @@ fn note(engine: &Engine) {
 
 /// Two lanes of one receiver, one of which another thread's pass numbers: messages in the inbox come before those that
 /// the receiver numbers itself.
-fn numbers_rise_on_the_fast_path() {
+fn numbers_rise_in_a_step() {
     must_reach(&["the short way"]);
     let engine = engine(2, 2);
     let (mut tx, mut rx) = brisk(&engine);
@@ -59,13 +59,13 @@ fn numbers_rise_on_the_fast_path() {
 }
 
 /// The sender begins.
-fn o5_on_the_fast_path() {
+fn o5_in_a_step() {
     must_reach(&["the short way"]);
     receive_beside_another_channel(thread::yield_now);
 }
 
 /// The receiver begins. It has spun on its lane and parked before the message comes.
-fn o5_after_the_fast_path() {
+fn o5_after_a_step() {
     receive_beside_another_channel(|| ());
 }
 
@@ -105,8 +105,8 @@ fn receive_beside_another_channel(before_receiving: fn()) {
     note(&engine);
 }
 
-/// A thread that reads the clock at the number of a message on the fast path gets higher numbers.
-fn o3_on_the_fast_path() {
+/// A thread that reads the clock at the number of a message in a step gets higher numbers.
+fn o3_in_a_step() {
     must_reach(&["the short way"]);
     let engine = engine(2, 2);
     let (mut tx, mut rx) = brisk(&engine);
@@ -125,7 +125,7 @@ fn o3_on_the_fast_path() {
 }
 
 /// A thread is parked until the clock comes to a number that a receiver assigns itself.
-fn a_wait_for_the_clock_ends_with_the_fast_path() {
+fn a_wait_for_the_clock_ends_with_a_step() {
     must_reach(&["the short way"]);
     let engine = engine(2, 2);
     let (mut tx, mut rx) = brisk(&engine);
@@ -138,8 +138,8 @@ fn a_wait_for_the_clock_ends_with_the_fast_path() {
     drop((tx, rx));
 }
 
-/// Another receiver is parked, and its sender requests a pass while the fast path holds the lock.
-fn a_request_meets_the_fast_path() {
+/// Another receiver is parked, and its sender requests a pass while a step holds the lock.
+fn a_request_meets_a_step() {
     must_reach(&["the short way"]);
     let engine = engine(2, 2);
     let (mut tx, mut rx) = brisk(&engine);
@@ -160,8 +160,8 @@ fn a_request_meets_the_fast_path() {
 }
 
 /// A receiver with a progress looks for a run once more after it has found no event. A pass can hand one out in
-/// between, and another message can follow: the fast path must not number that one before the run is read.
-fn the_fast_path_keeps_a_run_that_a_look_has_begun() {
+/// between, and another message can follow: a step must not number that one before the run is read.
+fn a_step_keeps_a_run_that_a_look_has_begun() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = brisk(&engine);
     let _progress = rx.progress();

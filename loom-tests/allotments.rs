@@ -14,8 +14,8 @@ use crate::shards::{absorb, used_channel};
 models! {
     a_range_is_claimed_once, 3, 100;
     a_swept_message_has_one_number, 2, 70;
-    a_reservation_limits_the_clock_of_its_receiver, 2, 10;
-    the_floor_takes_the_place_of_a_reservation, 2, 10;
+    an_allotment_limits_the_clock_of_its_receiver, 2, 10;
+    the_floor_takes_the_place_of_an_allotment, 2, 10;
     a_sweep_beside_a_pass_forgets_no_message, 2, 100;
     a_sweep_keeps_a_mark_of_an_outbox_in_its_place, 2, 20;
     a_sweep_passes_no_mark_that_a_pass_has_queued, 2, 100;
@@ -53,7 +53,7 @@ fn a_range_is_claimed_once() {
     });
 }
 
-/// The receiver takes the fast path, or runs a pass.
+/// The receiver takes a step, or runs a pass.
 fn a_swept_message_has_one_number() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = used_channel(&engine);
@@ -64,7 +64,7 @@ fn a_swept_message_has_one_number() {
     assert_eq!(engine.clock().now(), Seq::new(2));
 }
 
-fn a_reservation_limits_the_clock_of_its_receiver() {
+fn an_allotment_limits_the_clock_of_its_receiver() {
     must_reach(&["the clock covers the message"]);
     let engine = engine(2, 2);
     let (mut tx, mut rx) = used_channel(&engine);
@@ -79,8 +79,8 @@ fn a_reservation_limits_the_clock_of_its_receiver() {
     }
 }
 
-/// The sender's pass hands the reserved message out, while the receiver reads its clock.
-fn the_floor_takes_the_place_of_a_reservation() {
+/// The sender's pass hands the allotted message out, while the receiver reads its clock.
+fn the_floor_takes_the_place_of_an_allotment() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = used_channel(&engine);
     tx.send(1).unwrap();
@@ -169,7 +169,7 @@ fn a_sweep_may_meet_the_move_of_its_shard() {
     assert!(!matches!(rx.try_recv_event(), Ok(Event::Clock(_))), "a number was claimed twice");
 }
 
-/// The reservation is for another target of an outbox, which never reads. It limits the clock of the whole shard.
+/// The allotment is for another target of an outbox, which never reads. It limits the clock of the whole shard.
 fn a_waiter_for_progress_ends_beside_a_sweep() {
     let engine = engine(2, 2);
     let mut out = engine.outbox();
@@ -184,7 +184,7 @@ fn a_waiter_for_progress_ends_beside_a_sweep() {
     sweeper.join().unwrap();
 }
 
-/// The sweep may hold its list, or have reserved numbers that it has yet to claim.
+/// The sweep may hold its list, or have allotted numbers that it has yet to claim.
 fn run_until_idle_leaves_no_message_to_a_sweep() {
     let engine = engine(2, 2);
     let mut channels = [used_channel(&engine), used_channel(&engine)];

@@ -1,4 +1,4 @@
-//! Reservations: numbers that a thread claims for the messages of a shard, without the shard's lock.
+//! Allotments: numbers that a thread claims for the messages of a shard, without the shard's lock.
 //!
 //! A thread that is suspended while it holds a shard stops that shard's receivers. So the sweeper, and a `Sender` that
 //! needs its numbers, only claim them. They leave the runs to the shard's next holder.
@@ -6,41 +6,41 @@
 //! ```text
 //!   claimer                                limit         the shard's next holder
 //!     reads the epoch                      the epoch       finds that the list is not empty
-//!     lists a reservation                                  moves the limit to the floor, takes the list
+//!     lists an allotment                                  moves the limit to the floor, takes the list
 //!     finds the shard's lock free                          settles all claims
 //!     reads the clock, c                   c               hands out their messages
 //!     claims the numbers                                   lifts the limit, and then the floor
 //! ```
 //!
-//! **No message gets two numbers.** These rules see to that, and `lane/state/reserved.rs` for two claimers of one lane:
+//! **No message gets two numbers.** These rules see to that, and `lane/state/allotted.rs` for two claimers of one lane:
 //!
 //! - *The list first, then the lock.* A thread that locks the shard after the claimer has found it free finds the
-//!   reservation, and settles it before it does anything else. A claimer that finds the shard held claims nothing.
+//!   allotment, and settles it before it does anything else. A claimer that finds the shard held claims nothing.
 //! - *Each attempt checks its start.* After each load of the clock's word, the range has to be the next of its lane.
-//! - *The holder settles all at once.* It cancels each reservation, and looks all up. If one is undecided and next in
+//! - *The holder settles all at once.* It cancels each allotment, and looks all up. If one is undecided and next in
 //!   its lane, the holder claims that range itself, which ends each other attempt (`clock/seq_cell.rs`).
 //! - *In the order of the numbers.* The order of the list can be another one.
 //!
-//! **No receiver passes over a reserved message.** The claimer sets the shard's [limit](super::limit) before its claim.
-//! A receiver may ignore the limit if each message in its lanes has its run.
+//! **No receiver passes over an allotted message.** The claimer sets the shard's [limit](super::limit) before its
+//! claim. A receiver may ignore the limit if each message in its lanes has its run.
 //!
-//! A reservation that gets numbers has at least one message of a lane, so the capacities of the lanes bound the list.
+//! An allotment that gets numbers has at least one message of a lane, so the capacities of the lanes bound the list.
 
 use smallvec::SmallVec;
 
 use super::limit::{Epoch, Limit};
 use crate::engine::clock::{ClockCell, SeqState};
-use crate::engine::lane::{ListedReservation, Reservation, ReservationNode, ShownNode, SpareOwner};
+use crate::engine::lane::{Allotment, AllotmentNode, ListedAllotment, ShownNode, SpareOwner};
 use crate::engine::wait::{Node, Stack, Taken};
 use crate::sync::atomic::AtomicBool;
-use crate::sync::{Arc, CLOCK_SEATS, Ordering::Relaxed, SPARE_RESERVATIONS};
+use crate::sync::{Arc, CLOCK_SEATS, Ordering::Relaxed, SPARE_ALLOTMENTS};
 
-/// The reservations that wait for the holder of one shard.
+/// The allotments that wait for the holder of one shard.
 #[derive(Default)]
-pub(crate) struct Reservations {
+pub(crate) struct Allotments {
     /// Also covers the stamps of the shard's open lanes.
     pub(crate) limit: Limit,
-    list: Stack<ListedReservation>,
+    list: Stack<ListedAllotment>,
 }
 
 /// What other threads have to know of a shard. Written by the holder of the shard.
@@ -48,27 +48,27 @@ pub(crate) struct Reservations {
 pub(crate) struct Description {
     /// Whether another pass follows the last one.
     needs_pass: AtomicBool,
-    /// Whether a reservation may concern only some of the shard's receivers, or none.
+    /// Whether an allotment may concern only some of the shard's receivers, or none.
     may_be_for_others: AtomicBool,
     /// Whether a source is a broadcaster or an outbox.
     has_branching: AtomicBool,
 }
 
-/// The memory of a few reservations, so that a sweep need not allocate.
+/// The memory of a few allotments, so that a sweep need not allocate.
 pub(crate) struct Spares {
-    listed: Stack<ListedReservation>,
-    shown: Stack<Option<Arc<Reservation>>>,
+    listed: Stack<ListedAllotment>,
+    shown: Stack<Option<Arc<Allotment>>>,
 }
 
-impl Reservations {
-    /// Lists a reservation. The caller checks next that the shard is free.
-    pub(crate) fn push(&self, node: ReservationNode) -> Epoch {
+impl Allotments {
+    /// Lists an allotment. The caller checks next that the shard is free.
+    pub(crate) fn push(&self, node: AllotmentNode) -> Epoch {
         let epoch = self.limit.epoch();
         self.list.push(node);
         epoch
     }
 
-    /// Whether there is a reservation. Then the holder has to [`take`](Self::take) it before it claims a number or
+    /// Whether there is an allotment. Then the holder has to [`take`](Self::take) it before it claims a number or
     /// changes a source.
     #[inline]
     pub(crate) fn is_open(&self) -> bool {
@@ -76,13 +76,13 @@ impl Reservations {
         !self.list.is_empty()
     }
 
-    /// Takes all reservations. The caller has to lift the limit when it has handed them out.
-    pub(crate) fn take(&self) -> Taken<ListedReservation> {
+    /// Takes all allotments. The caller has to lift the limit when it has handed them out.
+    pub(crate) fn take(&self) -> Taken<ListedAllotment> {
         self.list.take()
     }
 }
 
-/// Adjacent numbers that were reserved for the messages of one source, from the position `start` on and before `end`.
+/// Adjacent numbers that were allotted for the messages of one source, from the position `start` on and before `end`.
 #[derive(Clone, Copy)]
 pub(crate) struct Claim {
     pub(crate) id: usize,
@@ -112,13 +112,13 @@ impl Claim {
     }
 }
 
-/// Decides for good which reservations have numbers. Adds their claims to `won`, the lowest first.
+/// Decides for good which allotments have numbers. Adds their claims to `won`, the lowest first.
 ///
 /// `numbered` returns how many messages of a source were handed out, or are stamps. A writer can stamp behind a
-/// reservation as soon as it has won that, so the result has to acquire such a claim.
+/// allotment as soon as it has won that, so the result has to acquire such a claim.
 #[inline]
 pub(crate) fn settle_all(
-    taken: &Taken<ListedReservation>,
+    taken: &Taken<ListedAllotment>,
     won: &mut Claims,
     clock: &ClockCell,
     numbered: impl Fn(usize) -> u64,
@@ -126,7 +126,7 @@ pub(crate) fn settle_all(
     // Each undecided claim has a seat of the clock.
     let mut open = SmallVec::<[(_, Claim, u64); CLOCK_SEATS]>::new();
     for listed in taken.values() {
-        let Reservation { start, end, at, numbers: ref cell, .. } = *listed.reservation;
+        let Allotment { start, end, at, numbers: ref cell, .. } = *listed.allotment;
         let claim = |last| Claim { id: listed.source_id(), start, end, last, at };
         cell.cancel();
         match cell.get(clock) {
@@ -160,11 +160,11 @@ pub(crate) fn settle_all(
 
 impl Description {
     pub(crate) fn needs_pass(&self) -> bool {
-        // Relaxed: the caller has found the shard free. A pass that has begun since settles its reservation first.
+        // Relaxed: the caller has found the shard free. A pass that has begun since settles its allotment first.
         self.needs_pass.load(Relaxed)
     }
 
-    /// Whether a reservation that has set the [limit](Limit) may be for others than a given receiver.
+    /// Whether an allotment that has set the [limit](Limit) may be for others than a given receiver.
     pub(crate) fn may_be_for_others(&self) -> bool {
         // Relaxed: written before the claimer found the shard free. An old value only keeps the cap.
         self.may_be_for_others.load(Relaxed)
@@ -189,8 +189,8 @@ impl Description {
 impl Default for Spares {
     fn default() -> Self {
         let spares = Self { listed: Stack::default(), shown: Stack::default() };
-        for _ in 0..SPARE_RESERVATIONS {
-            spares.listed.push(Node::new(ListedReservation::default()));
+        for _ in 0..SPARE_ALLOTMENTS {
+            spares.listed.push(Node::new(ListedAllotment::default()));
             spares.shown.push(Node::new(None));
         }
         spares
@@ -200,7 +200,7 @@ impl Default for Spares {
 /// Takes a spare node whose value is free, or makes a new one. Leaves a few of the others.
 fn take_spare<T: Default>(spares: &Stack<T>, is_free: impl Fn(&T) -> bool) -> Box<Node<T>> {
     let (mut taken, mut spare) = (spares.take(), None);
-    for node in std::iter::from_fn(|| taken.next_node()).take(SPARE_RESERVATIONS) {
+    for node in std::iter::from_fn(|| taken.next_node()).take(SPARE_ALLOTMENTS) {
         if spare.is_none() && is_free(&node.value) {
             spare = Some(node);
         } else {
@@ -211,31 +211,31 @@ fn take_spare<T: Default>(spares: &Stack<T>, is_free: impl Fn(&T) -> bool) -> Bo
 }
 
 impl Spares {
-    /// Returns memory for a reservation of the sweeper. A writer can still know an earlier one as its rival.
-    pub(crate) fn take(&self) -> ReservationNode {
-        take_spare(&self.listed, |listed| Arc::strong_count(&listed.reservation) == 1)
+    /// Returns memory for an allotment of the sweeper. A writer can still know an earlier one as its rival.
+    pub(crate) fn take(&self) -> AllotmentNode {
+        take_spare(&self.listed, |listed| Arc::strong_count(&listed.allotment) == 1)
     }
 
-    /// Returns the node by which the sweeper shows a reservation to the writer of its lane.
-    pub(crate) fn node_to_show(&self, reservation: Arc<Reservation>) -> ShownNode {
+    /// Returns the node by which the sweeper shows an allotment to the writer of its lane.
+    pub(crate) fn node_to_show(&self, allotment: Arc<Allotment>) -> ShownNode {
         let mut node = take_spare(&self.shown, |_| true);
-        node.value = Some(reservation);
+        node.value = Some(allotment);
         node
     }
 
     /// Keeps the memory of such a node, which is empty.
     pub(crate) fn give_back_shown(&self, node: ShownNode) {
-        if const { SPARE_RESERVATIONS > 0 } {
+        if const { SPARE_ALLOTMENTS > 0 } {
             self.shown.push(node);
         }
     }
 
-    /// Returns the memory of reservations to their claimers: a few, and all of those that must not allocate.
-    pub(crate) fn give_back(&self, mut taken: Taken<ListedReservation>) {
+    /// Returns the memory of allotments to their claimers: a few, and all of those that must not allocate.
+    pub(crate) fn give_back(&self, mut taken: Taken<ListedAllotment>) {
         for (nth, mut node) in std::iter::from_fn(|| taken.next_node()).enumerate() {
             match (node.value.owner, node.value.lane.take()) {
                 (SpareOwner::PreparedWriter, Some(lane)) => lane.return_spare(node),
-                _ if nth >= SPARE_RESERVATIONS => {}
+                _ if nth >= SPARE_ALLOTMENTS => {}
                 (SpareOwner::Writer, Some(lane)) => lane.return_spare(node),
                 _ => self.listed.push(node),
             }

@@ -1,11 +1,11 @@
 //! A receiver's list of its lanes without a bell, by which it finds out without a lock whether one has news.
 //!
 //! These are the lanes of outboxes, those of its groups that stream (`lane/backlog/mod.rs`), and all senders
-//! in an engine with one shard. A lane has *news* if it has a message for a step, or has ended. The watch reads
+//! in an engine with one shard. A lane has *news* if it has a message for a step, or has ended. The list reads
 //! the tails themselves. So it finds each message that was sent before, whatever passes and sweeps are doing meanwhile.
 //! It writes nothing that another thread reads.
 //!
-//! A look costs a load for each lane. With more than [`WATCHED_MAX`] lanes of its own, the receiver leaves the
+//! A look costs a load for each lane. With more than [`TAILS_MAX`] lanes of its own, the receiver leaves the
 //! looks to passes, which skip idle lanes.
 
 use super::Endpoint;
@@ -15,25 +15,25 @@ use crate::engine::lane::{Cursor, GroupBacklog, LaneSource, LaneState};
 use crate::sync::Arc;
 
 /// To read more tails than these costs about as much as a pass.
-pub(super) const WATCHED_MAX: usize = 64;
+pub(super) const TAILS_MAX: usize = 64;
 
 /// The lanes without a bell whose tails one receiver reads.
 #[derive(Default)]
-pub(in crate::engine::receive) struct Watch {
+pub(in crate::engine::receive) struct Tails {
     /// The generation of the table when it was copied.
     generation: u64,
-    lanes: Vec<WatchedLane>,
+    lanes: Vec<TailedLane>,
     /// How many of them are streams.
     streams: usize,
     /// The table has too many lanes, or a pass can find something that no lane shows.
     needs_pass: bool,
-    /// There are lanes to watch, or `needs_pass` holds. An empty `try_recv` reads only this.
+    /// There are lanes to read, or `needs_pass` holds. An empty `try_recv` reads only this.
     has_work: bool,
     /// The next search for news begins behind this lane, so that a busy one hides no other.
     last: usize,
 }
 
-struct WatchedLane {
+struct TailedLane {
     source: LaneSource,
     /// The lane had no news when this was its [`tail_word`](LaneState::tail_word).
     quiet_at: u64,
@@ -49,7 +49,7 @@ struct Stream {
     checked_at: u64,
 }
 
-impl Watch {
+impl Tails {
     /// Allocates the memory for so many lanes.
     pub(in crate::engine::receive) fn reserve(&mut self, lanes: usize) {
         self.lanes.reserve(lanes);
@@ -77,7 +77,7 @@ impl Watch {
             has_ended_streams |= lane.is_ended_stream();
         }
         if has_ended_streams {
-            self.remove_if(WatchedLane::is_ended_stream);
+            self.remove_if(TailedLane::is_ended_stream);
         }
         None
     }
@@ -101,7 +101,7 @@ impl Watch {
         cursor: &Cursor,
         known: u64,
     ) -> u64 {
-        self.remove_if(WatchedLane::is_ended_stream);
+        self.remove_if(TailedLane::is_ended_stream);
         cursor.backlog.streams_after(known, |source| {
             let stream = Stream {
                 serial: source.state.stream(),
@@ -109,7 +109,7 @@ impl Watch {
                 backlog: cursor.backlog.clone(),
                 checked_at: 0,
             };
-            self.lanes.push(WatchedLane {
+            self.lanes.push(TailedLane {
                 source: source.clone(),
                 quiet_at: 0,
                 stream: Some(stream),
@@ -139,11 +139,11 @@ impl Watch {
         if needs_pass {
             shard.request_pass();
         }
-        self.remove_if(WatchedLane::is_ended_stream);
+        self.remove_if(TailedLane::is_ended_stream);
     }
 
     #[cold]
-    fn remove_if(&mut self, is_removed: impl Fn(&WatchedLane) -> bool) {
+    fn remove_if(&mut self, is_removed: impl Fn(&TailedLane) -> bool) {
         self.lanes.retain(|lane| !is_removed(lane));
         self.streams = self.lanes.iter().filter(|lane| lane.stream.is_some()).count();
         self.has_work = self.needs_pass || !self.lanes.is_empty();
@@ -162,7 +162,7 @@ impl Watch {
         self.needs_pass
     }
 
-    /// Whether the watch has no lanes, and nothing else [needs a pass](Self::needs_pass).
+    /// Whether the list has no lanes, and nothing else [needs a pass](Self::needs_pass).
     #[inline]
     pub(in crate::engine::receive) fn is_empty(&self, endpoint: &Endpoint) -> bool {
         self.generation == endpoint.generation() && !self.has_work
@@ -180,10 +180,10 @@ impl Watch {
         self.generation = endpoint.generation();
         self.needs_pass = endpoint.has_other_news(&table)
             || table.follows_group
-            || table.without_bell.len() > WATCHED_MAX;
+            || table.without_bell.len() > TAILS_MAX;
         if !self.needs_pass {
             let own = table.without_bell.iter().filter_map(|&key| table.lanes[key as usize].lane());
-            self.lanes.extend(own.map(|lane| WatchedLane {
+            self.lanes.extend(own.map(|lane| TailedLane {
                 source: LaneSource::of(&**lane),
                 quiet_at: 0,
                 stream: None,
@@ -194,7 +194,7 @@ impl Watch {
     }
 }
 
-impl WatchedLane {
+impl TailedLane {
     #[inline(always)]
     fn is_ended_stream(&self) -> bool {
         self.stream.as_ref().is_some_and(|stream| stream.serial != self.source.state.stream())
