@@ -1,8 +1,8 @@
-//! The folders of `src/`: each lists its files, and each file is part of a program.
+//! The folders of `src/`: each lists its files, each file is part of a program, and the engine stays small.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{File, check, files};
+use super::{File, check, files, is_comment};
 
 #[test]
 fn folders_list_their_files() {
@@ -87,4 +87,49 @@ fn only_the_runner_parks() {
             }
         }
     });
+}
+
+fn engine_files() -> Vec<File> {
+    files().into_iter().filter(|file| file.path.starts_with("src/engine/")).collect()
+}
+
+/// A new mechanism has to replace an old one. Lower these limits when the engine shrinks.
+#[test]
+fn the_engine_does_not_grow() {
+    let files = engine_files();
+    let lines = files.iter().flat_map(|file| file.text.lines());
+    let code = lines.filter(|line| !line.trim().is_empty() && !is_comment(line)).count();
+    assert!(files.len() <= 150, "the engine has {} files", files.len());
+    assert!(code <= 34_500, "the engine has {code} lines of code");
+}
+
+/// Returns the type of a line such as `impl<T: Send> Trait<T> for Type<T> {`.
+fn implemented_type(line: &str) -> Option<String> {
+    let mut depth = 0;
+    let header = line.trim_start_matches("unsafe ").strip_prefix("impl")?.replace("->", "");
+    let outside = header.chars().filter(|&c| {
+        depth += i32::from(c == '<') - i32::from(c == '>');
+        depth == 0 && c != '>'
+    });
+    let header = String::from_iter(outside);
+    Some(header.trim_end_matches('{').split_whitespace().last()?.to_owned())
+}
+
+/// A file that is only a chapter of a large type hides nothing.
+#[test]
+fn no_private_type_of_the_engine_is_spread_over_more_than_three_files() {
+    let files = engine_files();
+    let mut places = BTreeMap::<_, BTreeSet<_>>::new();
+    for file in &files {
+        for name in file.text.lines().filter_map(implemented_type) {
+            places.entry(name).or_default().insert(&file.path);
+        }
+    }
+    assert!(places["Shard"].len() > 1, "found {} types only", places.len());
+
+    let root = File::read("src/lib.rs").text;
+    let exports = root.split_once("\npub use engine::{").unwrap().1.split_once('}').unwrap().0;
+    let is_public = |name: &str| exports.split(',').any(|public| public.trim() == name);
+    places.retain(|name, files| files.len() > 3 && !is_public(name));
+    assert!(places.is_empty(), "{places:#?}");
 }

@@ -331,9 +331,9 @@ test("a token goes to another host in the clear only if the program or the user 
   const router = await startRouter(t, ["--tokens", "tokens.json", "--allow-host", "foreign.test"]);
   const url = router.url.replace("127.0.0.1", "foreign.test");
   const program = await open(t);
-  const attempt = (plainToken) => program.evaluate(async ([url, options]) => {
+  const attempt = (plainToken) => program.evaluate(async ([upstream, options]) => {
     const { connect } = await import("mainspring");
-    return connect(url, options).then(() => "admitted", String);
+    return connect(upstream, options).then(() => "admitted", String);
   }, [url, { token: ADMIN, plainToken }]);
   assert.match(await attempt(false), /^TypeError: .*plainToken/);
   assert.equal(await attempt(true), "admitted");

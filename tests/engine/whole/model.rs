@@ -153,8 +153,8 @@ fn a_receiver_that_has_said_closed_in_a_batch_tells_no_further_clock() {
     replay(setup, &ops);
 }
 
-/// Goal: a receiver is told the last move of the clock. Method: by hand, the call finds an allotted number in its shard,
-/// and the pass that it runs for that numbers a further message of another receiver.
+/// Goal: a receiver is told the last move of the clock. Method: by hand, the call finds an allotted number in its
+/// shard, and the pass that it runs for that numbers a further message of another receiver.
 #[test]
 fn the_clock_of_an_event_includes_the_pass_of_its_own_call() {
     let setup = Setup { capacity: 1, inbox: 1, callers: true, start: 0, settle: false, ending: 0 };
