@@ -106,13 +106,13 @@ fn the_engine_does_not_grow() {
 /// Returns the type of a line such as `impl<T: Send> Trait<T> for Type<T> {`.
 fn implemented_type(line: &str) -> Option<String> {
     let mut depth = 0;
-    let header = line.trim_start_matches("unsafe ").strip_prefix("impl")?.replace("->", "");
+    let header = line.strip_prefix("impl")?.replace("->", "");
     let outside = header.chars().filter(|&c| {
         depth += i32::from(c == '<') - i32::from(c == '>');
         depth == 0 && c != '>'
     });
     let header = String::from_iter(outside);
-    Some(header.trim_end_matches('{').split_whitespace().last()?.to_owned())
+    Some(header.trim_end_matches(['{', '}']).split_whitespace().last()?.to_owned())
 }
 
 /// A file that is only a chapter of a large type hides nothing.

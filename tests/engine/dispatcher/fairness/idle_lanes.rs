@@ -1,6 +1,6 @@
 //! Thousands of idle lanes: no pass polls them any more, and each message that they send is still found.
 //!
-//! A test can see whether a lane is idle (see `src/engine/dispatcher/active_set.rs`) only by this: an idle lane
+//! A test can see whether a lane is idle (see `src/engine/dispatcher/sources.rs`) only by this: an idle lane
 //! requests a pass when it sends, and so calls the hook. So each message here comes by the hook, if its lane was idle,
 //! and by one pass.
 
