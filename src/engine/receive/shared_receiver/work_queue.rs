@@ -126,7 +126,12 @@ impl<T: Send + 'static> WorkQueue<T> {
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn look(self: &Arc<Self>, is_try: bool) -> Result<RecvResult<T>, Guard<'_, QueueState<T>>> {
         let (mut state, mut sender) = (self.state.lock(), None);
-        if let Some(message) = state.take_returned().or_else(|| state.take_at_hand(&mut sender)) {
+        // With `or_else`, this would be a call of about 30 instructions.
+        let found = match state.take_returned() {
+            None => state.take_at_hand(&mut sender),
+            returned => returned,
+        };
+        if let Some(message) = found {
             drop(state);
             sender.inspect(|parker| parker.wake());
             return Ok(Ok(message));
@@ -653,7 +658,7 @@ impl<T: Send + 'static> QueueState<T> {
 
     /// Takes a message of the receiver's current run for a new call, unless an earlier call waits. If there is a
     /// `parker` afterwards, the caller has to wake a sender that is parked there, when it has released the lock.
-    #[inline]
+    #[inline(always)]
     fn take_at_hand(&mut self, parker: &mut Option<Arc<Parker>>) -> Option<(Seq, T)> {
         let events = &mut self.receiver.as_mut()?.events;
         if !self.calls.is_empty() || events.dependencies.is_some() {
