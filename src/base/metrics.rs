@@ -81,6 +81,21 @@ pub(crate) fn labels<const N: usize>(pairs: [(&'static str, &str); N]) -> Labels
     pairs.map(|(name, value)| (name, value.to_owned())).into()
 }
 
+/// Returns the labels of a receiver, an outbox or a reader.
+pub(crate) fn labels_of(id: u64, name: &Option<Box<str>>) -> Labels {
+    labels_as(["id", "name"], id, name)
+}
+
+/// Returns an id and a name under these keys. An empty name is the same as none.
+pub(crate) fn labels_as(
+    [of_id, of_name]: [&'static str; 2],
+    id: u64,
+    name: &Option<Box<str>>,
+) -> Labels {
+    let name = name.as_deref().filter(|name| !name.is_empty());
+    [(of_id, id.to_string())].into_iter().chain(name.map(|name| (of_name, name.into()))).collect()
+}
+
 #[derive(Clone, Debug)]
 pub(crate) enum Value {
     Whole(u64),

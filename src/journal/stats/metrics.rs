@@ -7,9 +7,8 @@ use prometheus_client::encoding::DescriptorEncoder;
 
 use super::{ReaderStats, Stats};
 use crate::base::metrics::{
-    Families, Family, Labels, Value, counter, gauge, histogram, labels, seconds,
+    Families, Family, Labels, Value, counter, gauge, histogram, labels, labels_of, seconds,
 };
-use crate::engine::open_metrics::labels_of;
 
 type ReaderMetric = (Family, fn(&ReaderStats) -> Option<Value>);
 
