@@ -72,7 +72,6 @@ fn is_quit(event: &Event) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use ratatui::DefaultTerminal;
     use ratatui::crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
 
     use super::is_quit;
