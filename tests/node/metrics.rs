@@ -14,11 +14,11 @@ fn samples(text: &str) -> BTreeMap<String, f64> {
     let (mut families, mut family, mut samples) = (BTreeSet::new(), "", BTreeMap::new());
     for line in body.lines() {
         match line.split(' ').collect::<Vec<_>>()[..] {
-            ["#", "TYPE", name, _] => {
+            ["#", "HELP", name, ..] => {
                 assert!(families.insert(name), "{name} comes twice");
                 family = name;
             }
-            ["#", "HELP" | "UNIT", name, ..] => assert_eq!(name, family),
+            ["#", "TYPE" | "UNIT", name, _] => assert_eq!(name, family),
             _ => {
                 let (name, value) = line.rsplit_once(' ').unwrap();
                 assert!(name.starts_with(family), "{line} is not of {family}");
