@@ -42,7 +42,7 @@ const UNSAFE: &[&str] = &[
     "src/ffi/payload.rs",
     "src/ffi/sender.rs",
     "src/ffi/waiter/mod.rs",
-    "src/node/core/epoll.rs",
+    "src/node/socket/epoll.rs",
     "src/object/registry.rs",
     "src/sp/transport/system.rs",
     "src/supervise/handler.rs",

@@ -8,10 +8,13 @@
 //! | `time`, `codec` | the clock; messages as bytes |
 //! | `access` | certificates and secrets |
 //! | `wire` | what nodes say before messages flow; how a stream is read |
+//! | `tasks`, `socket`, `quic` | the tasks of a node; its UDP socket; its endpoint, and the settings of connections |
 //! | `peers` | the other nodes, and the one connection to each |
 //! | `gossip` | the membership |
 //! | `start_up` | the subscriptions that were running before this node |
-//! | `registry`, `core` | the topics by name; what all parts share |
+//! | `registry`, `monitor` | the topics by name; devices that other nodes monitor |
+//! | `core` | the parts of a node, which its handles and tasks share |
+//! | `upkeep`, `leave` | the task that frees unused topics; the end of a node |
 //! | `connect` | opening, accepting and serving connections |
 //! | `link` | the messages of one publisher for one subscriber, as bytes of a stream |
 //! | `topic` | groups that span nodes; pools, feeds and services |
@@ -36,26 +39,32 @@ mod core;
 mod event;
 mod gossip;
 mod identity;
+mod leave;
 #[doc(hidden)] // for tests
 pub mod link;
+mod monitor;
 mod peers;
+mod quic;
 mod reason;
 mod registry;
+mod socket;
 mod start_up;
 mod stats;
+mod tasks;
 mod time;
 mod topic;
+mod upkeep;
 mod wire;
 
 pub use access::{CertificateError, Secret, SecretError, Secrets, SecretsError};
 pub use builder::{Builder, StartError};
 pub use codec::{Codec, DEPTH_MAX, Json, Message, Postcard};
 pub use connect::Unreached;
-#[doc(hidden)] // for benchmarks
-pub use core::quic::quic_settings;
-pub use core::{MonitorError, RegisterError};
 pub use event::Event;
 pub use identity::{NAME_MAX, NodeId};
+pub use monitor::{MonitorError, RegisterError};
+#[doc(hidden)] // for benchmarks
+pub use quic::quic_settings;
 pub use reason::{Down, Ended, Refusal};
 pub use stats::{NodeStats, PeerStats, PoolStats, SubscriberStats, TopicStats, WorkerStats};
 #[doc(hidden)] // for tests
@@ -460,7 +469,7 @@ impl Node {
     pub fn leave(&self, within: Duration) -> Waiting<bool> {
         drop(self.entry.lock().take());
         *self.leaves_within.lock() = Some(within);
-        let leaving = self.core.tasks.spawn_detached(core::leave(self.core.clone(), within));
+        let leaving = self.core.tasks.spawn_detached(leave::leave(self.core.clone(), within));
         let port = self.core.port.clone();
         Waiting::new(async move {
             let is_whole = leaving.await.unwrap_or(false);
@@ -493,12 +502,12 @@ impl Drop for Node {
         drop(self.entry.get_mut().take());
         let leaves_within = self.leaves_within.get_mut().filter(|_| !self.is_aborted);
         if self.thread.is_some() && leaves_within.is_none() && !self.is_aborted {
-            core::send_rest(&self.core);
+            leave::send_rest(&self.core);
         }
 
         let aborting = leaves_within
             .is_none()
-            .then(|| self.core.tasks.spawn_detached(core::abort(self.core.clone())));
+            .then(|| self.core.tasks.spawn_detached(leave::abort(self.core.clone())));
         // The waits take milliseconds: the other nodes are told.
         let most = leaves_within.unwrap_or_default().saturating_add(3 * GRACE);
         if let Some(thread) = self.thread.take() {
@@ -509,7 +518,7 @@ impl Drop for Node {
             if self.core.port.runs_elsewhere() {
                 Waiting::new(aborting).wait_timeout(most);
             }
-            core::cut_off(&self.core);
+            leave::cut_off(&self.core);
         }
     }
 }

@@ -27,7 +27,7 @@ impl Socket {
     pub(super) fn register(self) -> io::Result<Arc<dyn AsyncUdpSocket>> {
         match self {
             #[cfg(target_os = "linux")]
-            Self::System(socket) => Ok(Arc::new(crate::node::core::EpollSocket::new(socket)?)),
+            Self::System(socket) => Ok(Arc::new(crate::node::socket::EpollSocket::new(socket)?)),
             #[cfg(not(target_os = "linux"))]
             Self::System(socket) => quinn::Runtime::wrap_udp_socket(&quinn::TokioRuntime, socket),
             Self::Simulated(socket) => Ok(socket),

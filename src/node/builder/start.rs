@@ -16,14 +16,18 @@ use crate::node::access::{Credentials, Entry, Keys, StateDir, default_folder};
 use crate::node::connect::{
     Host, accept, advertise, dial_members, join, join_neighbour, release_publishers,
 };
-use crate::node::core::quic::{Configs, endpoint_config};
-use crate::node::core::{Core, Monitors, OwnAddress, Port, Tasks, Transport, keep_up};
+use crate::node::core::Core;
 use crate::node::event::Feed;
 use crate::node::gossip::Gossip;
 use crate::node::identity::{Contact, NodeId, is_name, random, random_name};
+use crate::node::monitor::Monitors;
 use crate::node::peers::Peers;
+use crate::node::quic::{Configs, Transport, endpoint_config};
 use crate::node::registry::Registry;
+use crate::node::socket::{OwnAddress, Port};
 use crate::node::start_up::StartUp;
+use crate::node::tasks::Tasks;
+use crate::node::upkeep::keep_up;
 
 impl Builder {
     /// Starts the node. Its messages get their numbers from `engine`.

@@ -18,10 +18,10 @@ use super::dial::{ANSWER, PAUSE_MAX, PAUSE_MIN, dial, in_turn, jitter};
 use super::failure::DialError;
 use super::lookup::{Host, LOOKUP_PAUSE_MAX, LOOKUP_PAUSE_MIN};
 use crate::base::{RetryPauses, log};
-use crate::node::core::quic::{Counts, Silence};
-use crate::node::core::{Core, FirstDial};
+use crate::node::core::Core;
 use crate::node::event::Event;
 use crate::node::peers::Peer;
+use crate::node::quic::{Counts, FirstDial, Silence};
 use crate::node::reason::Ended;
 use crate::node::time::now;
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use crate::node::core::canonical;
+use crate::node::socket::canonical;
 use crate::sync::{Waiting, without_signals};
 
 /// The pauses between two lookups of one name.

@@ -5,9 +5,9 @@ use smallbox::space::S64;
 use tokio::sync::oneshot;
 
 use crate::engine::Backlog;
-use crate::node::core::InlineFuture;
 use crate::node::link::{Malformed, Request};
 use crate::node::reason::Ended;
+use crate::node::tasks::InlineFuture;
 
 /// Why an account takes nothing more.
 pub(in crate::node::topic) enum Halt {

@@ -9,9 +9,9 @@ use smallbox::{smallbox, space::S16};
 use super::received::Wrap;
 use super::responder::Responder;
 use crate::node::codec::{Agreed, Message};
-use crate::node::core::InlineFuture;
 use crate::node::identity::NodeId;
 use crate::node::link::{Incoming, Label, Packer, Record, Unreadable};
+use crate::node::tasks::InlineFuture;
 use crate::node::topic::pool::AnyMessage;
 use crate::{Sender, Seq, Source};
 

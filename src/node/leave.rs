@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{Core, GOODBYE, GRACE};
-use crate::node::registry::Stage;
-use crate::node::time::{now, real_now};
+use super::core::{Core, GOODBYE, GRACE};
+use super::registry::Stage;
+use super::time::{now, real_now};
 use crate::sync::Waiting;
 use crate::{Progress, Seq};
 
@@ -31,7 +31,7 @@ const REST_MAX: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(50);
 
 /// Begins to leave in order. The future does the rest, and returns whether nothing was lost.
-pub(in crate::node) fn leave(core: Arc<Core>, within: Duration) -> impl Future<Output = bool> {
+pub(super) fn leave(core: Arc<Core>, within: Duration) -> impl Future<Output = bool> {
     let topics = core.topics.enter(Stage::Draining);
     let drains: Vec<_> = topics.iter().map(|topic| topic.drain()).collect();
     let mut published: Vec<_> = topics.into_iter().map(|topic| (topic.stats(), topic)).collect();
@@ -79,7 +79,7 @@ pub(in crate::node) fn leave(core: Arc<Core>, within: Duration) -> impl Future<O
 }
 
 /// Closes the topics, and blocks while other nodes handle their messages. The node runs on another thread.
-pub(in crate::node) fn send_rest(core: &Core) {
+pub(super) fn send_rest(core: &Core) {
     let topics = core.topics.enter(Stage::Closed);
     topics.iter().for_each(|topic| drop(topic.close()));
     let rests: Vec<_> = topics.iter().map(|topic| topic.send_rest()).collect();
@@ -106,7 +106,7 @@ pub(in crate::node) fn send_rest(core: &Core) {
 }
 
 /// Ends a node at once. The topics refuse further messages when this returns; the future does the rest.
-pub(in crate::node) fn abort(core: Arc<Core>) -> impl Future<Output = ()> {
+pub(super) fn abort(core: Arc<Core>) -> impl Future<Output = ()> {
     core.topics.enter(Stage::Closed).iter().for_each(|topic| drop(topic.close()));
     async move {
         tokio::join!(end_links(&core), core.monitors.report_within(GOODBYE));
@@ -118,7 +118,7 @@ pub(in crate::node) fn abort(core: Arc<Core>) -> impl Future<Output = ()> {
 /// Closes the connections and the socket of a node that is being aborted, without its runtime.
 ///
 /// The links have no time for their last words. Their other ends learn only that this node has left.
-pub(in crate::node) fn cut_off(core: &Core) {
+pub(super) fn cut_off(core: &Core) {
     core.topics.all().iter().for_each(|topic| topic.end_links(true));
     core.peers.end_all();
     core.monitors.end();

@@ -1,32 +1,4 @@
 //! `Core`: the parts of a node, which its handles and its tasks share.
-//!
-//! `tasks`, `port`, `address`, `transport` and `monitor` are five of the parts. `upkeep` looks after the topics.
-//! `leave` ends them all. `quic` has the settings of connections, and tells when their way is cut. On Linux,
-//! `epoll` has the socket behind the port. `traffic` keeps the node's thread awake between datagrams.
-
-mod address;
-#[cfg(target_os = "linux")]
-mod epoll;
-mod leave;
-mod monitor;
-mod port;
-pub(super) mod quic;
-mod tasks;
-mod traffic;
-mod transport;
-mod upkeep;
-
-pub(super) use address::{OwnAddress, canonical, obstacle};
-#[cfg(target_os = "linux")]
-pub(super) use epoll::EpollSocket;
-pub(super) use leave::{abort, cut_off, leave, send_rest};
-pub(super) use monitor::Monitors;
-pub use monitor::{MonitorError, RegisterError};
-pub(super) use port::Port;
-pub(super) use tasks::Tasks;
-pub(super) use tasks::{BoxFuture, InlineFuture};
-pub(super) use transport::{FirstDial, Transport};
-pub(super) use upkeep::keep_up;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -34,16 +6,19 @@ use std::time::Duration;
 
 use quinn::{AsyncUdpSocket, Connection, RecvStream, SendStream};
 
-use self::quic::Limits;
 use super::access::Keys;
 use super::event::{Event, Feed};
 use super::gossip::Gossip;
 use super::identity::NodeId;
+use super::monitor::Monitors;
 use super::peers::{Peer, Peers};
+use super::quic::{Limits, Transport};
 use super::reason::Refusal;
 use super::registry::Registry;
+use super::socket::{OwnAddress, Port, canonical};
 use super::start_up::StartUp;
 use super::stats::{NodeStats, PeerStats};
+use super::tasks::Tasks;
 use super::wire::{Reader, Subscribed, write_frame};
 use crate::Engine;
 

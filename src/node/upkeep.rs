@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::Core;
+use super::core::Core;
+use super::identity::NodeId;
+use super::peers::Peer;
 use super::quic::{Counts, Silence};
+use super::registry::Stage;
+use super::wire::Close;
 use crate::base::log;
-use crate::node::identity::NodeId;
-use crate::node::peers::Peer;
-use crate::node::registry::Stage;
-use crate::node::wire::Close;
 
 /// The time between two looks.
 const PERIOD: Duration = Duration::from_millis(500);
@@ -22,7 +22,7 @@ const CUT_TIMEOUT: Duration = Duration::from_secs(20);
 const REDIAL: Duration = Duration::from_secs(5);
 
 /// Runs as long as the node. If the runtime drops the future before that, the topics close.
-pub(in crate::node) fn keep_up(
+pub(super) fn keep_up(
     core: Arc<Core>,
     cut_timeout: Option<Duration>,
     idle_timeout: Duration,

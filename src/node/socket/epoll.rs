@@ -19,7 +19,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::runtime::Handle;
 
-use super::BoxFuture;
+use crate::node::tasks::BoxFuture;
 
 #[derive(Debug)]
 pub(in crate::node) struct EpollSocket {

@@ -10,11 +10,10 @@ use tokio::task::JoinHandle;
 /// Each type of message has tasks of its own types. With a box, a program has tokio's code for a task only once.
 type Task = BoxFuture<'static, ()>;
 
-pub(in crate::node) type BoxFuture<'a, R> = Pin<Box<dyn Future<Output = R> + Send + 'a>>;
+pub(super) type BoxFuture<'a, R> = Pin<Box<dyn Future<Output = R> + Send + 'a>>;
 
 /// The future of a call that is made for each message. It needs no allocation if it is no larger than `Space`.
-pub(in crate::node) type InlineFuture<'a, R, Space> =
-    SmallBox<dyn Future<Output = R> + Send + 'a, Space>;
+pub(super) type InlineFuture<'a, R, Space> = SmallBox<dyn Future<Output = R> + Send + 'a, Space>;
 
 pub(crate) struct Tasks {
     runtime: Handle,
@@ -24,7 +23,7 @@ pub(crate) struct Tasks {
 }
 
 impl Tasks {
-    pub(in crate::node) fn new(runtime: Handle) -> Self {
+    pub(super) fn new(runtime: Handle) -> Self {
         Self { runtime, links: watch::Sender::new(0), has_ended: watch::Sender::new(false) }
     }
 
@@ -81,7 +80,7 @@ impl Tasks {
     }
 
     /// Waits until the node has ended.
-    pub(in crate::node) fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub(super) fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut has_ended = self.has_ended.subscribe();
         async move { drop(has_ended.wait_for(|has_ended| *has_ended).await) }
     }

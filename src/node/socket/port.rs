@@ -76,7 +76,7 @@ impl Port {
     }
 
     /// Runs the tasks of quinn once on this thread. So the connections send what they have.
-    pub(super) fn flush(&self) {
+    pub(in crate::node) fn flush(&self) {
         if Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed()) {
             return; // this thread is ending, and cannot enter a runtime
         }

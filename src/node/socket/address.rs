@@ -80,7 +80,7 @@ impl OwnAddress {
     }
 
     /// Returns the address to state to the node at `other`. [`get`](Self::get) may change to it.
-    pub(super) fn choose(&self, other: SocketAddr, listens_at: SocketAddr) -> SocketAddr {
+    pub(in crate::node) fn choose(&self, other: SocketAddr, listens_at: SocketAddr) -> SocketAddr {
         let mut state = self.state.lock();
         let spread = state.spread;
         let is_remote = !other.ip().is_loopback();
@@ -106,7 +106,7 @@ impl OwnAddress {
     }
 
     /// Whether a dial of this address would reach this node itself.
-    pub(super) fn is_own(&self, address: SocketAddr, listens_at: SocketAddr) -> bool {
+    pub(in crate::node) fn is_own(&self, address: SocketAddr, listens_at: SocketAddr) -> bool {
         let is_among_all = listens_at.ip().is_unspecified()
             && address.port() == listens_at.port()
             && obstacle(listens_at, address).is_none();

@@ -27,12 +27,12 @@ use quinn::{Connection, SendStream};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::Core;
 use crate::base::RetryPauses;
 use crate::node::Node;
 use crate::node::identity::{NodeId, is_name};
 use crate::node::peers::Peer;
 use crate::node::registry::Stage;
+use crate::node::tasks::Tasks;
 use crate::node::wire::{FrameError, Reader};
 use crate::supervise::Line;
 use crate::sync::Waiting;
@@ -48,7 +48,7 @@ const LOOKUP_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Both sides of the monitors of a node.
 #[derive(Default)]
-pub(in crate::node) struct Monitors {
+pub(super) struct Monitors {
     names: Names,
     watchers: Watchers,
     following: Mutex<BTreeMap<NodeId, Weak<Following>>>,
@@ -56,7 +56,7 @@ pub(in crate::node) struct Monitors {
 
 impl Monitors {
     /// Serves a stream of the kind `MONITOR`.
-    pub(in crate::node) async fn serve(
+    pub(super) async fn serve(
         &self,
         peer: &Peer,
         connection: &Connection,
@@ -86,6 +86,27 @@ impl Monitors {
     /// Ends the monitors at all nodes, without the help of a task.
     pub(super) fn end(&self) {
         self.all_following().iter().for_each(|following| following.end());
+    }
+
+    /// Adds a monitor at a peer. The first one starts the task for that peer.
+    fn ask(
+        &self,
+        tasks: &Tasks,
+        peer: Arc<Peer>,
+        name: &str,
+    ) -> oneshot::Receiver<Result<Line, MonitorError>> {
+        let mut all = self.following.lock();
+        let entry = all.entry(peer.id.clone()).or_default();
+        let running = entry.upgrade();
+        let following = running.clone().unwrap_or_else(|| Arc::new(Following::new(peer)));
+        *entry = Arc::downgrade(&following);
+        drop(all);
+
+        let attachment = following.ask(name);
+        if running.is_none() {
+            tasks.spawn(following.run());
+        }
+        attachment
     }
 
     fn all_following(&self) -> Vec<Arc<Following>> {
@@ -143,28 +164,32 @@ impl Node {
         let (core, node, name) = (self.core.clone(), NodeId::new(node, 0).name, name.to_owned());
         let (mut done, result) = oneshot::channel();
         self.core.tasks.spawn(async move {
+            let look_up = || async {
+                if node == core.id.name {
+                    return Some(core.monitors.names.find(&name).ok_or(MonitorError::Unknown));
+                }
+                core.monitors.ask(&core.tasks, core.peers.get(&node)?, &name).await.ok()
+            };
             tokio::select! {
                 biased;
                 () = done.closed() => {}
-                attachment = attach(&core, &node, &name, within) => drop(done.send(attachment)),
+                attachment = attach(look_up, within) => drop(done.send(attachment)),
             }
         });
         Waiting::new(async move { result.await.unwrap_or(Err(MonitorError::Left)) })
     }
 }
 
-/// Repeats a lookup while the node or the name is missing.
-async fn attach(
-    core: &Core,
-    node: &str,
-    name: &str,
-    within: Duration,
-) -> Result<Line, MonitorError> {
+/// Repeats a lookup while the node or the name is missing. A lookup returns none if it ends without an answer.
+async fn attach<F>(look_up: impl Fn() -> F, within: Duration) -> Result<Line, MonitorError>
+where
+    F: Future<Output = Option<Result<Line, MonitorError>>>,
+{
     let mut missing = MonitorError::Unreached;
     let lookups = async {
         let mut pauses = RetryPauses::new(LOOKUP_PAUSE_MIN, LOOKUP_PAUSE_MAX);
         loop {
-            missing = match look_up(core, node, name).await {
+            missing = match look_up().await {
                 None => MonitorError::Unreached,
                 Some(Err(MonitorError::Unknown)) => MonitorError::Unknown,
                 Some(attachment) => return attachment,
@@ -173,28 +198,4 @@ async fn attach(
         }
     };
     timeout(within, lookups).await.unwrap_or(Err(missing))
-}
-
-/// Asks the node with this short name for a device. None if the attempt ends without an answer.
-async fn look_up(core: &Core, node: &str, name: &str) -> Option<Result<Line, MonitorError>> {
-    if node == &*core.id.name {
-        return Some(core.monitors.names.find(name).ok_or(MonitorError::Unknown));
-    }
-    ask(core, core.peers.get(node)?, name).await.ok()
-}
-
-/// Adds a monitor at a peer. The first one starts the task for that peer.
-fn ask(core: &Core, peer: Arc<Peer>, name: &str) -> oneshot::Receiver<Result<Line, MonitorError>> {
-    let mut all = core.monitors.following.lock();
-    let entry = all.entry(peer.id.clone()).or_default();
-    let running = entry.upgrade();
-    let following = running.clone().unwrap_or_else(|| Arc::new(Following::new(peer)));
-    *entry = Arc::downgrade(&following);
-    drop(all);
-
-    let attachment = following.ask(name);
-    if running.is_none() {
-        core.tasks.spawn(following.run());
-    }
-    attachment
 }

@@ -7,7 +7,7 @@ use quinn::{ConnectError, Connecting, Endpoint, Incoming};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::quic::{Config, Configs};
+use super::configs::{Config, Configs};
 use crate::node::identity::NodeId;
 use crate::node::peers::Peers;
 use crate::node::reason::Refusal;
@@ -93,7 +93,7 @@ impl Transport {
     }
 
     /// Closes all connections, and tells the other nodes that this one has left.
-    pub(super) async fn close(&self) {
+    pub(in crate::node) async fn close(&self) {
         self.endpoint.close(Close::Left.into(), b"the node has left");
         timeout(LAST_PACKETS, self.endpoint.wait_idle()).await.ok();
     }
