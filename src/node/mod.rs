@@ -40,13 +40,15 @@ mod event;
 mod gossip;
 mod identity;
 mod leave;
-#[doc(hidden)] // for tests
-pub mod link;
+mod link;
+mod loss;
 mod monitor;
 mod peers;
+mod pool;
 mod quic;
 mod reason;
 mod registry;
+mod service;
 mod socket;
 mod start_up;
 mod stats;
@@ -62,17 +64,21 @@ pub use codec::{Codec, DEPTH_MAX, Json, Message, Postcard};
 pub use connect::Unreached;
 pub use event::Event;
 pub use identity::{NAME_MAX, NodeId};
+#[doc(hidden)] // for tests
+pub use link::record;
+pub use link::{Delivery, ReachedError, Received, Slow};
+pub use loss::{FlushError, Gap, Undeliverable, Undelivered};
 pub use monitor::{MonitorError, RegisterError};
+pub use pool::AskError;
 #[doc(hidden)] // for benchmarks
 pub use quic::quic_settings;
 pub use reason::{Down, Ended, Refusal};
+pub use service::{Ask, ServeOptions, Service};
 pub use stats::{NodeStats, PeerStats, PoolStats, SubscriberStats, TopicStats, WorkerStats};
 #[doc(hidden)] // for tests
 pub use topic::dry_run;
 pub use topic::{
-    Ask, AskError, Delivery, FlushError, Gap, Publisher, ReachedError, Received, ServeOptions,
-    Service, SharedPublisher, Slow, SubscribeOptions, Subscriber, Topic, TopicError, TopicOptions,
-    Undeliverable, Undelivered,
+    Publisher, SharedPublisher, SubscribeOptions, Subscriber, Topic, TopicError, TopicOptions,
 };
 
 pub use crate::sync::Waiting;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use mainspring::node::link::Outgoing;
+use mainspring::node::record::Outgoing;
 use mainspring::node::{Message, Node, Secret, Topic};
 use mainspring::{Broadcaster, Engine, Receiver, Seq, TryRecvError};
 use quinn::{ClientConfig, Endpoint, ServerConfig};

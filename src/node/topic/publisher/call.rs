@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::node::codec::Message;
 use crate::node::core::Core;
-use crate::node::topic::state::TopicState;
+use crate::node::link::TopicState;
 use crate::sync::{Waiting, block_on_timeout};
 use crate::{
     Broadcaster, Permit, Reason, SendError, SendTimeoutError, Seq, SharedBroadcaster, SharedPermit,

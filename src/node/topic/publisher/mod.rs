@@ -12,11 +12,11 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::state::TopicState;
 use crate::engine::key_hash::hash;
 use crate::engine::refuse_clone;
 use crate::node::codec::Message;
 use crate::node::connect::ask_for_subscriptions;
+use crate::node::link::TopicState;
 use crate::{Broadcaster, SendError, SendTimeoutError, TrySendError};
 use call::{Call, Handle};
 

@@ -9,7 +9,7 @@ use super::Publisher;
 use super::call::{Call, Handle};
 use crate::engine::key_hash::hash;
 use crate::node::codec::Message;
-use crate::node::topic::state::TopicState;
+use crate::node::link::TopicState;
 use crate::{SendError, SendTimeoutError, SharedBroadcaster, TrySendError};
 
 /// Sends to all subscribers of a topic while there is one, from several threads or tasks, by `&self`.

@@ -3,7 +3,7 @@
 
 #![no_main]
 
-#[path = "../../../../src/node/link/mod.rs"]
+#[path = "../../../../src/node/link/record/mod.rs"]
 #[allow(dead_code, unused_imports, reason = "the fuzzer only reads")]
 mod link;
 

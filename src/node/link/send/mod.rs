@@ -1,0 +1,294 @@
+//! The publisher's side of a link: takes messages out of the topic's group, and sends them to a subscriber of another
+//! node.
+//!
+//! One task owns a link over all connections. It takes what its receiver has, up to some 32 KiB, and writes that as one
+//! chunk; meanwhile the next batch gathers. What the subscriber has not handled is kept, and sent again over the next
+//! connection.
+//!
+//! The link ends in one of two ways. *In order*, if a node leaves or the subscription drains: the subscriber still gets
+//! what was sent to it. *At once*, if the subscriber or its node is gone, or it was removed: what it has not handled is
+//! undelivered.
+//!
+//! | file | content |
+//! |---|---|
+//! | `copies`, `account` | the account of a plain subscriber, which owns its messages |
+//! | `feeder` | how jobs get into a pool |
+//! | `in_flight` | the jobs of one worker, and its place in the pool |
+//! | `worker_link`, `local_worker` | the account of a worker on another node; the task for one on this node |
+//! | `forward` | the task for a plain subscriber on this node that needs one |
+//! | `typed` | makes accounts and jobs for the parts that know no type of messages |
+
+mod accept;
+mod source;
+
+pub(crate) use source::{Halt, Source, Taking};
+
+use std::future::poll_fn;
+use std::ops::ControlFlow;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quinn::SendStream;
+use tokio::time::timeout;
+
+use super::hub::{Command, Commands, Remote, TopicState};
+use super::record::Request;
+use crate::node::core::GOODBYE;
+use crate::node::peers::Place;
+use crate::node::reason::Ended;
+use crate::node::tasks::BoxFuture;
+use crate::node::wire::readiness::{Readiness, when_woken};
+use crate::node::wire::{Question, Reader, StreamEnd, ask_for_subscription, skip_to_end};
+
+/// How long a subscriber may be without a stream while its node is connected.
+const DETACHED_MAX: Duration = Duration::from_secs(10);
+
+/// What a link begins with, beside its account.
+pub(crate) struct Beginning {
+    pub(crate) remote: Arc<Remote>,
+    pub(crate) commands: Commands,
+    pub(crate) place: Place,
+    pub(crate) answer: Bytes,
+}
+
+/// Serves one subscriber, until the link ends.
+pub(crate) struct Publishing {
+    topic: Arc<TopicState>,
+    remote: Arc<Remote>,
+    /// Dropped before `commands`, so that a flush in there ends after the report.
+    account: Box<dyn Source>,
+    /// What the subscriber is told on each new stream.
+    answer: Bytes,
+    commands: Commands,
+    has_command: Readiness,
+    /// The link ends for this reason when the subscriber has handled everything.
+    stopping: Option<Ended>,
+    /// The reason if the subscriber ends its half of the stream.
+    subscribers_reason: Ended,
+    /// The subscriber has said something, so it knows of the link.
+    is_confirmed: bool,
+    /// The place of the subscription, with or without a connection.
+    place: Place,
+}
+
+/// The streams of the present connection, if there is one.
+#[derive(Default)]
+struct Streams {
+    send: Option<SendStream>,
+    recv: Option<Reader>,
+    /// What the stream is taking.
+    writing: [Bytes; 1],
+    /// Without a stream: the wait for a subscriber that has [`gone`]. It outlasts the steps, which can be frequent.
+    absence: Option<BoxFuture<'static, ()>>,
+}
+
+/// What happens next.
+enum Step {
+    Command(Option<Box<Command>>),
+    Over(Ended),
+    Taken(Result<(), Halt>),
+    /// So many bytes have arrived; none if the stream has broken.
+    Read(Option<usize>),
+    /// False if the stream has broken.
+    Written(bool),
+}
+
+impl Publishing {
+    pub(crate) fn new(
+        topic: Arc<TopicState>,
+        account: Box<dyn Source>,
+        beginning: Beginning,
+    ) -> Self {
+        let Beginning { remote, commands, place, answer } = beginning;
+        let subscribers_reason = Ended::Dropped;
+        remote.peer.begin_link();
+        Self {
+            topic,
+            remote,
+            account,
+            answer,
+            commands,
+            has_command: Readiness::new(),
+            stopping: None,
+            subscribers_reason,
+            is_confirmed: false,
+            place,
+        }
+    }
+
+    /// In a box, since the task would otherwise have space for this struct three times.
+    pub(crate) async fn run(mut self: Box<Self>) {
+        let peer = self.remote.peer.clone();
+        let over = pin!(peer.over());
+        let mut over = pin!(when_woken(over));
+        let (mut streams, mut requests) = (Streams::default(), vec![0; self.account.read_bytes()]);
+        let reason = loop {
+            let flow = match self.next_step(&mut streams, &mut requests, over.as_mut()).await {
+                Step::Command(Some(command)) => self.follow(*command, &mut streams),
+                // The topic forgets the link only after its end.
+                Step::Command(None) => ControlFlow::Break(Ended::Left),
+                Step::Over(reason) | Step::Taken(Err(Halt::End(reason))) => {
+                    ControlFlow::Break(reason)
+                }
+                Step::Taken(taken) => {
+                    // The last source has ended: the node has left, or the engine is closed.
+                    if taken.is_err() && self.remote.is_member() {
+                        self.stop(Ended::Left);
+                    }
+                    ControlFlow::Continue(())
+                }
+                Step::Read(Some(0)) => ControlFlow::Break(self.subscribers_reason),
+                Step::Read(Some(len)) => self.hear(&requests[..len]),
+                Step::Written(true) => ControlFlow::Continue(()),
+                Step::Written(false) => {
+                    // The subscriber may still say how far it has come.
+                    (streams.send, streams.writing) = (None, [Bytes::new()]);
+                    ControlFlow::Continue(())
+                }
+                Step::Read(None) => {
+                    streams = Streams::default(); // until the subscriber connects again
+                    ControlFlow::Continue(())
+                }
+            };
+            self.account.update();
+            let is_done = |_: &Ended| self.account.is_empty();
+            if let Some(reason) = flow.break_value().or_else(|| self.stopping.filter(is_done)) {
+                break reason;
+            }
+        };
+        Box::pin(self.end(reason, streams)).await;
+    }
+
+    async fn next_step(
+        &mut self,
+        streams: &mut Streams,
+        requests: &mut [u8],
+        over: Pin<&mut impl Future<Output = Ended>>,
+    ) -> Step {
+        let Streams { send, recv, writing, absence } = streams;
+        if writing[0].is_empty() && send.is_some() {
+            writing[0] = self.account.next_write().unwrap_or_default();
+        }
+        let (can_take, is_writing) = (self.account.can_take(), !writing[0].is_empty());
+        let watch_absence = || Box::pin(gone(self.topic.name.clone(), self.remote.clone())) as _;
+        let command = poll_fn(|cx| self.has_command.poll(cx, |cx| self.commands.poll_recv(cx)));
+        tokio::select! {
+            biased;
+            // Only the steps below make more to write, so this one cannot starve them.
+            written = write_some(send.as_mut(), writing), if is_writing => Step::Written(written),
+            command = command => Step::Command(command),
+            read = read_some(recv.as_mut(), requests), if recv.is_some() => Step::Read(read),
+            // After the last acknowledgements of a node that has gone.
+            reason = over => Step::Over(reason),
+            taken = async { self.account.take().await }, if can_take => Step::Taken(taken),
+            () = async { absence.get_or_insert_with(watch_absence).await }, if recv.is_none() => {
+                Step::Over(Ended::Dropped)
+            }
+        }
+    }
+
+    fn follow(&mut self, command: Command, streams: &mut Streams) -> ControlFlow<Ended> {
+        match command {
+            Command::Attach { received, send, recv } => {
+                if self.account.resume(received).is_err() {
+                    // It contradicts itself. It asks again, and has to begin anew.
+                    return ControlFlow::Break(Ended::Down);
+                }
+                let writing = [self.answer.clone()];
+                *streams = Streams { send: Some(send), recv: Some(recv), writing, absence: None };
+            }
+            Command::Flush(backlog, done) => self.account.add_flush(backlog, done),
+            Command::Stop(reason) => self.stop(reason),
+            Command::End(reason) => return ControlFlow::Break(reason),
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Takes no more messages than those that were sent by now.
+    fn stop(&mut self, reason: Ended) {
+        if self.stopping.is_none() {
+            self.stopping = Some(reason);
+            self.topic.dismiss(&self.remote);
+        }
+    }
+
+    /// Follows the requests of the subscriber.
+    fn hear(&mut self, data: &[u8]) -> ControlFlow<Ended> {
+        if !std::mem::replace(&mut self.is_confirmed, true) {
+            self.remote.peer.confirm_link();
+        }
+        let Ok(requests) = self.account.handle_data(data) else {
+            // Only this link is in doubt. The subscriber has to begin anew.
+            return ControlFlow::Break(Ended::Down);
+        };
+        for request in requests {
+            match request {
+                Request::Stop => {
+                    self.subscribers_reason = Ended::Left;
+                    self.stop(Ended::Left);
+                }
+                Request::Drain => self.stop(Ended::Dropped),
+                _ => {}
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    async fn end(self: Box<Self>, reason: Ended, streams: Streams) {
+        // The account can take back only the broadcasts that have their numbers.
+        if self.remote.worker.is_none() {
+            self.topic.dismiss(&self.remote);
+            timeout(GOODBYE, self.topic.group.dismissed(&self.remote.address)).await.ok();
+        }
+
+        let Self { remote, account, commands, place, is_confirmed, .. } = *self;
+        account.close(reason);
+        drop((commands, place));
+        if let (Some(mut send), Some(end)) = (streams.send, remote.end.get()) {
+            // Not as a record, which a full stream would not take.
+            send.reset(end.code()).ok();
+        }
+        let is_empty = remote.end.get().is_some_and(|end| end.messages == Some(0));
+        let mut may_be_unknown = reason == Ended::Left && !is_empty;
+        if let Some(mut recv) = streams.recv {
+            // The end of the connection must not overtake the reset, which tells the subscriber what it lacks.
+            may_be_unknown &= timeout(GOODBYE, skip_to_end(&mut recv)).await.is_err();
+        }
+        if !is_confirmed && !may_be_unknown {
+            remote.peer.confirm_link();
+        }
+    }
+}
+
+/// Waits until the node of a subscriber without a stream says that there is no such subscription.
+///
+/// The subscriber's goodbye may have been lost. Or the subscriber is only busy with what it has received.
+async fn gone(topic: String, remote: Arc<Remote>) {
+    let question = Question { topic, subscription: remote.subscription };
+    loop {
+        tokio::time::sleep(DETACHED_MAX).await;
+        if let Some(connection) = remote.peer.connection()
+            && ask_for_subscription(&connection, &question).await == Some(false)
+        {
+            return;
+        }
+    }
+}
+
+/// Reads what has arrived. None if the stream has broken, and 0 bytes at its end.
+async fn read_some(stream: Option<&mut Reader>, buffer: &mut [u8]) -> Option<usize> {
+    match stream?.read(buffer).await {
+        Ok(len) => Some(len),
+        Err(end) => (end == StreamEnd::Finished).then_some(0),
+    }
+}
+
+/// Writes as much as the stream takes. False if it has broken.
+async fn write_some(stream: Option<&mut SendStream>, chunk: &mut [Bytes; 1]) -> bool {
+    match stream {
+        Some(stream) => stream.write_chunks(chunk).await.is_ok(),
+        None => false,
+    }
+}

@@ -1,0 +1,411 @@
+//! `InFlight`: the jobs that one worker was given, and has not finished. It owns them, and the worker's place in its
+//! pool.
+//!
+//! **Query.** Only the worker's node knows which jobs have begun. So each tick asks it, while a job may still wait. The
+//! answer starts the time limits. If a job does wait, the pool has the links of its other workers ask, too.
+//!
+//! **Recall.** On request, the worker's node withdraws the jobs that have not begun, and says which. The worker is
+//! *paused* from the request until its receiver has passed them.
+//!
+//! **Early queries.** A link also needs answers to go on: while the jobs that have not begun are at their limit in
+//! bytes, and while its worker closes. It then asks at once, and after growing pauses until the ticks take over.
+//!
+//! The drop removes the worker. So a task that returns early, panics or is cancelled gives back what is unfinished: a
+//! job goes to another worker or is undelivered, and a request ends with an error.
+//!
+//! `held` has the jobs, and `watch` the time and what the worker has answered. `questions` decides what the worker is
+//! asked, and `timers` when.
+
+mod held;
+mod questions;
+mod timers;
+mod watch;
+
+pub(crate) use questions::Question;
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Poll, ready};
+
+use super::feeder::join_group;
+use super::handle::WorkerHandle;
+use super::job::{AskError, Asker, Job, Responded, Response, Retry, Tag};
+use super::schedule::Recall;
+use super::worker::{Health, Profile};
+use crate::Address;
+use crate::engine::Selectable;
+use crate::node::identity::NodeId;
+use crate::node::link::record::Request;
+use crate::node::link::{Reporter, TopicState, discard};
+use crate::node::loss::{Undeliverable, is_recall};
+use crate::node::reason::Ended;
+use held::HeldJobs;
+use timers::Timers;
+use watch::Watch;
+
+/// How many jobs a link takes at once.
+const JOBS: usize = 1024;
+/// A worker counts as failing after so many refusals in a row.
+const REFUSALS_MAX: u32 = 2;
+
+pub(crate) struct InFlight {
+    topic: Arc<TopicState>,
+    /// Keeps the receivers of what is undelivered open until the last report.
+    _reporter: Reporter,
+    pub(crate) worker: WorkerHandle,
+    /// The worker's node.
+    node: NodeId,
+    /// Names the worker among the topic's subscribers. Its receiver has gone, so it refuses senders.
+    name: Address<()>,
+
+    held: HeldJobs,
+    watch: Watch,
+    /// The indices of the jobs that the worker still runs after their time limit.
+    overdue: Vec<u64>,
+    /// The count and the cause of the recall after which the worker is not ready yet.
+    recall: Option<(u64, Recall)>,
+    timers: Timers,
+    /// The worker gets no further job while those that it has not begun have so many bytes.
+    unbegun_bytes_max: usize,
+    closing: Closing,
+    refusals: u32,
+
+    /// What the pool has yet to be told.
+    health: Health,
+    told_health: Health,
+    finished: Vec<Tag>,
+    returned: Vec<Job>,
+    has_ended: bool,
+}
+
+/// How far a worker is with the close of its receiver.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Closing {
+    No,
+    Asked,
+    /// It has begun all its jobs, and waits for more. Until then, a job that it gives back can return to it.
+    Idle,
+    /// No further job comes, and the worker has yet to be told.
+    Complete,
+    Told,
+}
+
+/// Why the link of a worker has woken.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum News {
+    Jobs,
+    /// The workers may have changed, or an ask may be abandoned. There may be jobs, too.
+    Change,
+    Tick,
+    /// An early query is due.
+    Query,
+}
+
+impl InFlight {
+    /// Adds a worker to a pool.
+    pub(crate) fn new(topic: &Arc<TopicState>, pool: &str, profile: Profile) -> Self {
+        let node = profile.node.clone();
+        let name = topic.core.engine.options().name(format!("{} at {node}", topic.name));
+        let name = name.receiver().expect("the capacity is valid").address();
+        let pool = topic.pool(pool);
+
+        let mut inlets = pool.inlets.lock();
+        let before = pool.count_active();
+        pool.join(name.id(), profile);
+        // The topic may have closed its pools before it had this one.
+        if topic.source.lock().is_none() {
+            pool.close(None);
+        }
+        if before == 0 && !topic.is_service() && !pool.is_closed() {
+            join_group(topic, &pool, &mut inlets, Selectable::Always);
+        }
+        topic.subscriber_count.add_workers(pool.count_active() as isize - before as isize);
+        drop(inlets);
+
+        Self {
+            topic: topic.clone(),
+            _reporter: topic.messages.reporter(),
+            worker: WorkerHandle { pool, id: name.id() },
+            node,
+            name,
+            held: HeldJobs::default(),
+            watch: Watch::new(topic.settings.policy.job_timeout),
+            overdue: Vec::new(),
+            recall: None,
+            timers: Timers::default(),
+            unbegun_bytes_max: match topic.is_service() {
+                true => usize::MAX,
+                false => topic.core.limits.unhandled_bytes.max(1),
+            },
+            closing: Closing::No,
+            refusals: 0,
+            health: Health::default(),
+            told_health: Health::default(),
+            finished: Vec::new(),
+            returned: Vec::new(),
+            has_ended: false,
+        }
+    }
+
+    pub(crate) fn address(&self) -> Address<()> {
+        self.name.clone()
+    }
+
+    /// How many jobs the worker was given.
+    pub(crate) fn given(&self) -> u64 {
+        self.held.given()
+    }
+
+    pub(crate) fn unfinished(&self) -> u64 {
+        self.held.len() as u64
+    }
+
+    /// Waits for news. If the worker `can_take` jobs, these are moved to `jobs`. The caller [holds](Self::hold) them,
+    /// and then calls [`review`](Self::review). Cancel safe.
+    pub(crate) async fn news(
+        &mut self,
+        can_take: bool,
+        jobs: &mut VecDeque<Job>,
+    ) -> Result<News, Ended> {
+        poll_fn(|cx| {
+            if self.timers.has_ticked(cx, self.needs_ticks()) {
+                return Poll::Ready(Ok(News::Tick));
+            }
+            if self.needs_early_query() && self.timers.is_query_due(cx) {
+                return Poll::Ready(Ok(News::Query));
+            }
+            let has_changed =
+                ready!(self.worker.poll_news(cx, if can_take { JOBS } else { 0 }, jobs))?;
+            Poll::Ready(Ok(if has_changed { News::Change } else { News::Jobs }))
+        })
+        .await
+    }
+
+    /// Takes all of `jobs`, and has each one sent to the worker with its index. `send` returns how many bytes that has
+    /// taken, and a job is given up if it fails. The jobs beyond the limit in bytes return to the pool.
+    pub(crate) fn hold(
+        &mut self,
+        jobs: &mut VecDeque<Job>,
+        mut send: impl FnMut(u64, &Job) -> Result<usize, Undeliverable>,
+    ) {
+        let mut unbegun_bytes = self.held.unbegun_bytes();
+        let mut sent = 0;
+        while let Some(job) = jobs.get(sent)
+            && unbegun_bytes < self.unbegun_bytes_max
+        {
+            let outcome = match job.retry_at(self.worker.id) {
+                Some(Retry::Never(reason)) => Err(reason.clone()),
+                _ => send(self.held.given(), job),
+            };
+            match outcome {
+                Ok(bytes) => {
+                    self.held.add_place(bytes, self.watch.now());
+                    unbegun_bytes += bytes;
+                    sent += 1;
+                }
+                Err(reason) => self.give_up(jobs.remove(sent).expect("it was found"), &reason),
+            }
+        }
+        if sent > 0 {
+            self.timers.hurry();
+        }
+        self.returned.extend(jobs.drain(sent..));
+        self.held.append(jobs);
+    }
+
+    /// No worker gets this job.
+    fn give_up(&mut self, job: Job, reason: &Undeliverable) {
+        self.finished.push(job.tag);
+        self.topic.give_up(vec![job], &self.node, reason, &AskError::Undeliverable(reason.clone()));
+    }
+
+    /// The worker has failed at the job with this index. That is repeated, if it has repeats left.
+    fn repeat(&mut self, index: u64, mut job: Job, reason: &Undeliverable) {
+        let may_pass = matches!(reason, Undeliverable::TimedOut | Undeliverable::GivenBack);
+        let retry = match may_pass {
+            true => Retry::From(self.watch.delay_retry(job.repeats)),
+            false => Retry::Never(reason.clone()),
+        };
+        job.note_failure(self.worker.id, retry, self.health.finished_below.max(index + 1));
+
+        // A key would select the same worker.
+        let has_chance = may_pass || job.tag.key.is_none() && self.worker.has_untried_worker(&job);
+        if has_chance && job.repeats < self.topic.settings.policy.repeats_max {
+            self.return_as_repeat(job);
+        } else {
+            self.give_up(job, reason);
+        }
+    }
+
+    fn return_as_repeat(&mut self, mut job: Job) {
+        job.repeats += 1;
+        job.tag.moves = 0;
+        job.tag.is_last_try = job.repeats == self.topic.settings.policy.repeats_max;
+        self.returned.push(job);
+    }
+
+    fn return_unbegun(&mut self, mut job: Job) {
+        if let Some((_, Recall::Move)) = self.recall {
+            job.tag.moves = job.tag.moves.saturating_add(1);
+        }
+        // A worker that ends gives its jobs back without a request.
+        self.health.is_paused = true;
+        let is_abandoned = self.topic.is_service() && job.asker.is_none();
+        if is_abandoned { self.finish(job) } else { self.returned.push(job) }
+    }
+
+    // ── what the worker says ───────────────────────────────────────────────────────────────────────────────
+
+    pub(crate) fn handle_request(&mut self, request: &Request) {
+        match *request {
+            Request::Acknowledged(jobs) => {
+                self.overdue.retain(|index| *index >= jobs);
+                if let Some(index) = self.held.finish_below(jobs, &mut self.finished) {
+                    self.note_success(index);
+                }
+            }
+            Request::Finished(index) => {
+                if let Some(job) = self.release(index) {
+                    self.note_success(index);
+                    self.finish(job);
+                }
+            }
+            Request::Rejected(index, ref cause) => match self.release(index) {
+                Some(job) if is_recall(cause) => self.return_unbegun(job),
+                Some(job) => {
+                    // The job is to blame if the worker has finished another one since it first failed at it.
+                    if !job.is_passed_by(self.worker.id, self.health.finished_below) {
+                        self.refusals = self.refusals.saturating_add(1);
+                        self.health.has_just_refused = true;
+                    }
+                    self.repeat(index, job, &Undeliverable::from_wire(cause));
+                }
+                None => {}
+            },
+            Request::Ready(jobs) if self.recall.is_some_and(|(open, _)| open == jobs) => {
+                self.health.is_paused = false;
+                self.recall = None;
+                self.held.note_begun(jobs, self.watch.now());
+                self.watch.note_progress(0);
+            }
+            Request::Status(status) => self.handle_status(status),
+            Request::Running(jobs) => {
+                self.health.exempt =
+                    jobs.min(self.unfinished() + self.overdue.len() as u64) as usize;
+            }
+            // Each new stream repeats the request.
+            Request::Close(_) => {
+                let is_complete = matches!(self.closing, Closing::Complete | Closing::Told);
+                self.closing = if is_complete { Closing::Complete } else { Closing::Asked };
+                self.timers.hurry();
+            }
+            _ => {}
+        }
+    }
+
+    /// Passes a response to its asker. Another stream may have brought it before.
+    pub(crate) fn respond(&mut self, index: u64, response: Response) {
+        let Some(mut job) = self.release(index) else { return };
+        if let Response::Recalled = response {
+            return self.return_unbegun(job);
+        }
+        let asker = job.asker.take();
+        self.finish(job);
+        if let Some(asker) = asker {
+            // The ask may be abandoned.
+            drop(asker.send(Ok(Responded { server: self.node.clone(), response })));
+        }
+    }
+
+    fn note_success(&mut self, index: u64) {
+        self.refusals = 0;
+        self.health.finished_below = self.health.finished_below.max(index + 1);
+    }
+
+    fn finish(&mut self, job: Job) {
+        self.refusals = 0;
+        self.finished.push(job.tag);
+        discard(job.message);
+    }
+
+    fn release(&mut self, index: u64) -> Option<Job> {
+        self.overdue.retain(|overdue| *overdue != index);
+        self.held.remove(index)
+    }
+
+    /// Returns the indices of the requests that were abandoned since the last call.
+    pub(crate) fn find_abandoned(&mut self) -> Vec<u64> {
+        let is_closed = |asker: &mut Asker| asker.is_closed();
+        let held = self.held.iter_mut();
+        held.filter_map(|(index, job)| job.asker.take_if(is_closed).map(|_| index)).collect()
+    }
+
+    /// Returns the indices of all requests of a server that are known to be abandoned.
+    pub(crate) fn abandoned(&self) -> impl Iterator<Item = u64> {
+        self.held.iter().filter(|(_, job)| job.asker.is_none()).map(|(index, _)| index)
+    }
+
+    /// Tells the pool what has changed, so that the worker has credit again.
+    pub(crate) fn update(&mut self) {
+        if !self.finished.is_empty() {
+            self.watch.note_finished(self.finished.len());
+            self.timers.hurry();
+        }
+        self.watch.report(&mut self.health);
+        self.health.running = self.held.count_running();
+        self.health.waiting = self.held.waiting();
+        self.health.is_full = self.held.unbegun_bytes() >= self.unbegun_bytes_max;
+        self.health.overdue = self.overdue.len();
+        self.health.hangs = self.health.overdue > 0 || self.watch.is_stuck();
+        self.health.is_failing = self.refusals >= REFUSALS_MAX;
+        let is_told = std::mem::replace(&mut self.told_health, self.health) == self.health;
+        if !(is_told && self.finished.is_empty() && self.returned.is_empty()) {
+            self.worker.update(self.health, &mut self.finished, std::mem::take(&mut self.returned));
+        }
+    }
+
+    /// Returns whether the worker has to be told now that no further job comes. The call follows an update.
+    pub(crate) fn take_completion(&mut self) -> bool {
+        if self.closing == Closing::Idle {
+            self.closing =
+                if self.worker.try_complete() { Closing::Complete } else { Closing::Asked };
+        }
+        let is_due = self.closing == Closing::Complete;
+        if is_due {
+            self.closing = Closing::Told;
+        }
+        is_due
+    }
+
+    /// Removes the worker, for this reason. Returns how many jobs are given up with it.
+    pub(crate) fn end(&mut self, reason: Ended) -> u64 {
+        self.has_ended = true;
+        let (topic, worker, node) = (self.topic.clone(), self.worker.clone(), self.node.clone());
+        // First this: the worker gets no further job, and no key moves twice.
+        topic.change_workers(&worker.pool, || worker.end(reason));
+
+        let repeats_max = if topic.is_service() { 0 } else { topic.settings.policy.repeats_max };
+        let (repeated, lost): (Vec<_>, Vec<_>) =
+            self.held.drain().partition(|job| job.repeats < repeats_max);
+        repeated.into_iter().for_each(|job| self.return_as_repeat(job));
+
+        let lost_count = lost.len();
+        self.finished.extend(lost.iter().map(|job| job.tag));
+        let error = AskError::Lost { node: node.clone(), reason };
+        topic.give_up(lost, &node, &Undeliverable::Ended(reason), &error);
+        self.health.is_paused = true;
+        self.update();
+
+        worker.leave(node, reason);
+        (lost_count + topic.give_up_orphans(&worker.pool)) as u64
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            self.end(Ended::Down);
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! `LocalWorker`: the task that gives jobs to a worker or a server on the publisher's own node.
+//!
+//! It does what the two ends of a link do, without bytes between them.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::in_flight::{InFlight, News, Question};
+use super::job::{AnyMessage, Job};
+use crate::node::identity::NodeId;
+use crate::node::link::record::{Label, Request};
+use crate::node::link::{Handover, Outcomes, Sink, Subscription, Supplier, TopicState};
+use crate::node::loss::Undeliverable;
+use crate::node::reason::Ended;
+
+pub(crate) struct LocalWorker {
+    node: NodeId,
+    subscription: Arc<Subscription>,
+    in_flight: InFlight,
+    handover: Handover,
+    /// The copies of jobs that the worker's lane has yet to take.
+    unsent: VecDeque<(Label, AnyMessage)>,
+    /// The recall and the query that follow them.
+    recall: Option<u64>,
+    query: Option<u64>,
+    /// An ask may have been abandoned since the server was last told.
+    has_changed: bool,
+    /// None when no further job comes.
+    supplier: Option<Supplier>,
+}
+
+impl LocalWorker {
+    pub(crate) fn new(
+        topic: &TopicState,
+        subscription: Arc<Subscription>,
+        in_flight: InFlight,
+        sink: Box<dyn Sink>,
+    ) -> Self {
+        let outcomes = match topic.is_service() {
+            true => Outcomes::of_server(&topic.core.engine, None),
+            false => subscription.new_receipts(),
+        };
+        Self {
+            node: topic.core.id.clone(),
+            supplier: Some(subscription.suppliers.add()),
+            subscription,
+            in_flight,
+            handover: Handover::new(sink, outcomes, true),
+            unsent: VecDeque::new(),
+            recall: None,
+            query: None,
+            has_changed: false,
+        }
+    }
+
+    pub(crate) async fn run(mut self) {
+        let mut jobs = VecDeque::new();
+        let mut is_closing = false;
+        let reason = loop {
+            let is_busy = self.is_busy();
+            let Self { node, subscription, in_flight, handover, unsent, .. } = &mut self;
+            let is_open = handover.is_open();
+            let outcome = handover.outcomes.news(&subscription.progress, 1);
+            let news = tokio::select! {
+                biased;
+                placed = handover.place_copies(node, unsent), if is_busy => {
+                    placed.map(|()| News::Jobs).ok_or(Ended::Dropped)
+                }
+                news = in_flight.news(!is_busy, &mut jobs) => news,
+                () = outcome, if is_open => Ok(News::Jobs),
+                () = subscription.suppliers.closing(), if !is_closing => {
+                    is_closing = true;
+                    in_flight.handle_request(&Request::Close(0));
+                    Ok(News::Jobs)
+                }
+            };
+            self.give(&mut jobs);
+            match news {
+                Ok(news) => self.tell_worker(news),
+                // No other worker gets the jobs of a node that has left.
+                Err(Ended::Left) => {}
+                Err(_) => self.handover.recall(),
+            }
+            self.tell_pool();
+            match news {
+                Err(reason) => break reason,
+                Ok(_) if self.in_flight.worker.is_through() => break Ended::Dropped,
+                Ok(_) => {}
+            }
+        };
+        if self.in_flight.unfinished() > 0 {
+            self.subscription.note_loss();
+        }
+        self.in_flight.end(reason);
+    }
+
+    fn is_busy(&self) -> bool {
+        self.handover.has_run() || !self.unsent.is_empty()
+    }
+
+    fn give(&mut self, jobs: &mut VecDeque<Job>) {
+        self.in_flight.hold(jobs, |_, job| {
+            let panicked = || Undeliverable::NotEncodable("its `clone` has panicked".to_owned());
+            self.unsent.push_back((job.label(), job.message.try_clone().ok_or_else(panicked)?));
+            Ok(0)
+        });
+    }
+
+    /// Recalls jobs if that is due, and tells a server what is abandoned. As on a link, both follow the jobs before.
+    fn tell_worker(&mut self, news: News) {
+        match self.in_flight.review(news, false) {
+            Some(Question::Recall(jobs)) => self.recall = Some(jobs),
+            Some(Question::Query(jobs)) => self.query = Some(jobs),
+            None => {}
+        }
+        self.has_changed |= news == News::Change;
+        if self.is_busy() {
+            return;
+        }
+        if std::mem::take(&mut self.has_changed)
+            && let Some(responder) = self.handover.outcomes.responder()
+        {
+            self.in_flight.find_abandoned().into_iter().for_each(|index| responder.abandon(index));
+        }
+        self.recall.take().into_iter().for_each(|recall| self.handover.answer_recall(recall));
+    }
+
+    /// Tells the pool what the worker has finished, and answers a query.
+    fn tell_pool(&mut self) {
+        let query = if self.is_busy() { None } else { self.query.take() };
+        let Self { subscription, in_flight, handover, .. } = self;
+        handover.recall_if_dropped();
+        if let Some(responder) = handover.outcomes.responder() {
+            for (index, response) in responder.take_responses() {
+                in_flight.respond(index, response);
+            }
+        } else {
+            let news = handover.outcomes.take_news(&subscription.progress);
+            let requests =
+                Request::take_all(&mut &news[..]).expect("the receipts write whole requests");
+            requests.iter().for_each(|request| in_flight.handle_request(request));
+        }
+        handover
+            .take_ready()
+            .into_iter()
+            .for_each(|it| in_flight.handle_request(&Request::Ready(it)));
+        if let Some(query) = query {
+            let status = handover.status(query, &subscription.activity);
+            in_flight.handle_request(&Request::Status(status));
+        }
+        in_flight.update();
+        if in_flight.take_completion() {
+            self.supplier = None;
+        }
+    }
+}
