@@ -16,8 +16,11 @@
 //! | `core` | the parts of a node, which its handles and tasks share |
 //! | `upkeep`, `leave` | the task that frees unused topics; the end of a node |
 //! | `connect` | opening, accepting and serving connections |
-//! | `link` | the messages of one publisher for one subscriber, as bytes of a stream |
-//! | `topic` | groups that span nodes; pools, feeds and services |
+//! | `loss` | what the two ends are told of a message that does not arrive |
+//! | `link` | the messages of one publisher's node for one subscription; knows neither of the next two |
+//! | `pool` | workers that share the messages of a topic |
+//! | `topic` | groups that span nodes, and their plain subscribers |
+//! | `service` | request and reply, on a pool |
 //! | `builder` | settings, and the start |
 //!
 #![cfg_attr(doc, doc = links!(

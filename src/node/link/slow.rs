@@ -39,7 +39,8 @@ pub enum Slow {
     Remove,
 }
 
-/// The policy for one subscriber, and where that stands in it.
+/// The policy for one subscriber, and where that stands in it. Each subscriber begins with a copy of its topic's.
+#[derive(Clone, Copy)]
 pub(crate) struct Pace {
     slow: Slow,
     patience: Duration,

@@ -10,12 +10,12 @@ use std::time::Duration;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use super::job::Job;
+use super::job::{AskError, Job};
+use super::work::JobReader;
 use super::{Inlets, Pool};
 use crate::engine::Selectable;
-use crate::node::link::{Reporter, TopicState, share};
+use crate::node::link::{Hub, Reporter, share};
 use crate::node::loss::Undeliverable;
-use crate::node::topic::JobReader;
 use crate::{Address, RecvError};
 
 /// How many jobs a feeder adds at once.
@@ -26,7 +26,7 @@ const STREAM: usize = 64;
 const LOOK: Duration = Duration::from_millis(100);
 
 struct Feeder {
-    topic: Arc<TopicState>,
+    hub: Arc<Hub>,
     /// Keeps the receivers of what is undelivered open until the last report.
     _reporter: Reporter,
     pool: Arc<Pool>,
@@ -36,37 +36,29 @@ struct Feeder {
     jobs: Vec<Job>,
 }
 
-/// Begins a pool of a new topic, before it has a worker.
-pub(crate) fn require_pool(topic: &Arc<TopicState>, name: &str) {
-    let pool = topic.pool(name);
-    let Some(period) = pool.begin_lingering() else { return };
-    join_group(topic, &pool, &mut pool.inlets.lock(), Selectable::AsFallback);
-    topic.linger(&pool, period);
-}
-
-/// Makes a pool a member of the group, unless it is one.
-pub(crate) fn join_group(
-    topic: &Arc<TopicState>,
+/// Makes a pool a member of the group, unless it is one, or its jobs do not pass the group.
+pub(super) fn join_group(
+    hub: &Arc<Hub>,
     pool: &Arc<Pool>,
     inlets: &mut Inlets,
     selectable: Selectable,
 ) {
-    let member = inlets.member.take().unwrap_or_else(|| start_feeder(topic, pool, inlets));
-    topic.group.set_selectable(inlets.member.insert(member), selectable);
+    inlets.member = inlets.member.take().or_else(|| start_feeder(hub, pool, inlets));
+    inlets.member.iter().for_each(|member| hub.group.set_selectable(member, selectable));
 }
 
-fn start_feeder(topic: &Arc<TopicState>, pool: &Arc<Pool>, inlets: &mut Inlets) -> Address<()> {
-    let name = format!("{}, pool {}", topic.name, pool.name);
-    let share = share(Some(&pool.name), &topic.core.id, 0);
-    let mut member = topic.messages.admit_pool(topic, (name, share));
+fn start_feeder(hub: &Arc<Hub>, pool: &Arc<Pool>, inlets: &mut Inlets) -> Option<Address<()>> {
+    let name = format!("{}, pool {}", hub.name, pool.name);
+    let share = share(Some(&pool.name), &hub.core.id, 0);
+    let mut member = pool.rules.work.admit(hub, name, share)?;
     let (address, progress) = member.become_stage();
     inlets.receivers.retain(|(address, _)| !address.has_left());
     inlets.receivers.push((address.clone(), progress));
 
     pool.add_feeder();
     let feeder = Feeder {
-        topic: topic.clone(),
-        _reporter: topic.messages.reporter(),
+        hub: hub.clone(),
+        _reporter: hub.undelivered.reporter(),
         pool: pool.clone(),
         address: address.clone(),
         member: Some(member),
@@ -74,14 +66,14 @@ fn start_feeder(topic: &Arc<TopicState>, pool: &Arc<Pool>, inlets: &mut Inlets) 
     };
     let (running, ended) = tokio::sync::oneshot::channel();
     let earlier = inlets.last_feeder.replace(ended);
-    topic.core.tasks.spawn_link(async move {
+    hub.core.tasks.spawn_link(async move {
         if let Some(earlier) = earlier {
             earlier.await.ok();
         }
         feeder.run().await;
         drop(running);
     });
-    address
+    Some(address)
 }
 
 impl Feeder {
@@ -90,7 +82,7 @@ impl Feeder {
         // The pool has not left the group: the engine is closed.
         let is_member = self.pool.inlets.lock().member.as_ref() == Some(&self.address);
         if is_member {
-            self.topic.change_workers(&self.pool, || self.pool.close(None));
+            self.pool.change_workers(&self.hub, || self.pool.close(None));
         }
     }
 
@@ -101,7 +93,7 @@ impl Feeder {
             self.take(space).await?;
             self.gather(space).await;
             self.add_jobs();
-        } else if self.pool.limits.waits {
+        } else if self.pool.rules.pace.waits() {
             wait_for_relief(&self.pool, &self.address).await;
         } else {
             self.sort().await?;
@@ -122,26 +114,23 @@ impl Feeder {
     /// Until the pool has space again, admits each job by the queue that it would join. A queue that stays full for the
     /// patience is slow, and its jobs are skipped. So a stuck worker costs only its own jobs.
     async fn sort(&mut self) -> Result<(), RecvError> {
-        let (topic, pool) = (self.topic.clone(), self.pool.clone());
+        let (hub, pool) = (self.hub.clone(), self.pool.clone());
         let mut slow_queues = Vec::new();
         loop {
             tokio::select! {
                 biased;
                 () = pool.relief() => return Ok(()),
-                taken = self.take(pool.limits.jobs.min(JOBS)) => taken?,
+                taken = self.take(pool.rules.jobs.min(JOBS)) => taken?,
             }
             pool.add_unsorted(&mut self.jobs);
             loop {
                 let (skipped, full_queue) = pool.sort(&mut slow_queues);
-                topic.messages.report_jobs(
-                    &topic,
-                    skipped,
-                    &topic.core.id,
-                    &Undeliverable::Skipped,
-                );
+                let reason = &Undeliverable::Skipped;
+                pool.rules.work.give_up(&hub, skipped, &hub.core.id, reason, &AskError::Busy);
                 let Some(queue) = full_queue else { break };
-                topic.give_up_orphans(&pool);
-                if !topic.pace().is_relieved(wait_for_relief(&pool, &self.address)).await {
+                pool.give_up_orphans(&hub);
+                let mut pace = pool.rules.pace;
+                if !pace.is_relieved(wait_for_relief(&pool, &self.address)).await {
                     slow_queues.push(queue);
                 }
             }
@@ -152,13 +141,13 @@ impl Feeder {
     /// Waits for messages, and makes jobs of `max` at most. Cancel safe.
     async fn take(&mut self, max: usize) -> Result<(), RecvError> {
         let member = self.member.as_mut().ok_or(RecvError::Closed)?;
-        member.take_next(&self.topic, &mut self.jobs).await?;
+        member.take_next(&self.hub, &mut self.jobs).await?;
         self.take_present(max);
         Ok(())
     }
 
     fn take_present(&mut self, max: usize) {
-        self.member.iter_mut().for_each(|it| it.take_present(&self.topic, max, &mut self.jobs));
+        self.member.iter_mut().for_each(|it| it.take_present(&self.hub, max, &mut self.jobs));
     }
 
     fn add_jobs(&mut self) {
@@ -167,7 +156,7 @@ impl Feeder {
     }
 
     fn mark_handled(&mut self) {
-        self.topic.give_up_orphans(&self.pool);
+        self.pool.give_up_orphans(&self.hub);
         self.member.iter_mut().for_each(|member| member.mark_handled());
     }
 }

@@ -15,9 +15,9 @@ impl Pool {
     /// Returns how many further jobs may be added at once.
     pub(crate) fn free_space(&self) -> usize {
         let state = self.state.lock();
-        let free = self.limits.jobs.saturating_sub(state.schedule.backlog());
+        let free = self.rules.jobs.saturating_sub(state.schedule.backlog());
         // The size of the next job is not known yet.
-        self.limits.bytes.map_or(free, |_| free.min(self.has_bytes_for_any(&state).into()))
+        self.rules.bytes.map_or(free, |_| free.min(self.has_bytes_for_any(&state).into()))
     }
 
     /// Whether the limit in bytes allows a job whose key is not known yet.
@@ -25,13 +25,14 @@ impl Pool {
         // Short jobs give their bytes back soon. A job with a key may be for the stuck worker, so only one at a time
         // exceeds the limit.
         let schedule = &state.schedule;
-        let may_exceed =
-            || self.limits.waits && schedule.has_slow_worker() && state.keyed_excess.is_none();
+        let may_exceed = || {
+            self.rules.pace.waits() && schedule.has_slow_worker() && state.keyed_excess.is_none()
+        };
         self.has_bytes(state, |max| may_exceed() && schedule.is_within_share(None, max))
     }
 
     fn has_bytes(&self, state: &State, is_within_share: impl FnOnce(usize) -> bool) -> bool {
-        let Some(max) = self.limits.bytes else { return true };
+        let Some(max) = self.rules.bytes else { return true };
         let repeat_bytes = state.schedule.repeat_bytes();
         // Neither the limit nor a share counts the repeats that wait, so these need a bound of their own. Stuck
         // workers can hold twice the limit by themselves, and then a few repeats must not stop a free worker.
@@ -50,7 +51,7 @@ impl Pool {
 
     /// Whether at most half of the capacity is in use: for the next unsorted job, or else for the whole pool.
     pub(super) fn is_relieved(&self, state: &State) -> bool {
-        let half = self.limits.jobs / 2;
+        let half = self.rules.jobs / 2;
         match state.unsorted.front() {
             Some(job) => self.fits(state, job, half + 1),
             None => state.schedule.backlog() <= half && self.has_bytes_for_any(state),
@@ -80,7 +81,7 @@ impl Pool {
         let now_ms = self.age_ms();
         for job in jobs {
             job.added_at_ms = now_ms;
-            if let Some(max) = self.limits.bytes {
+            if let Some(max) = self.rules.bytes {
                 job.tag.bytes = job.message.size().min(max).try_into().unwrap_or(u32::MAX);
             }
         }
@@ -125,7 +126,7 @@ impl Pool {
                 let fits = if is_slow {
                     self.is_relieved(state)
                 } else {
-                    self.fits(state, job, self.limits.jobs)
+                    self.fits(state, job, self.rules.jobs)
                 };
                 if !fits && !is_slow {
                     return (skipped, Some(queue));
@@ -154,7 +155,7 @@ impl Pool {
             if state.schedule.count_active() == 0 {
                 return Err(AskError::NoServer);
             }
-            let job = job.take_if(|job| self.fits(state, job, self.limits.jobs));
+            let job = job.take_if(|job| self.fits(state, job, self.rules.jobs));
             let tag = state.add(job.ok_or(AskError::Busy)?);
             state.schedule.assign();
             Ok(tag)

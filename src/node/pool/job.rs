@@ -4,80 +4,14 @@ use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
-use smallbox::{SmallBox, smallbox, space::S4};
 use tokio::sync::oneshot;
 
 use crate::Seq;
-use crate::node::codec::{Agreed, EncodeError, Message, size_of_message};
 use crate::node::identity::NodeId;
+use crate::node::link::AnyMessage;
 use crate::node::link::record::Label;
-use crate::node::link::try_clone;
 use crate::node::loss::Undeliverable;
 use crate::node::reason::Ended;
-
-/// A message of any type. So pools, and the links of their workers, are compiled once for all topics.
-///
-/// A message of up to four words, such as `Bytes` or a `String`, needs no allocation.
-pub(crate) struct AnyMessage(SmallBox<dyn Content, S4>);
-
-/// The methods are those of [`AnyMessage`].
-trait Content: Any + Send + Sync {
-    fn encode(&self, agreed: &Agreed, out: &mut Vec<u8>) -> Result<(), Box<EncodeError>>;
-
-    fn size(&self) -> usize;
-
-    fn try_clone(&self) -> Option<AnyMessage>;
-}
-
-/// None only while the message is moved out.
-impl<T: Message> Content for Option<T> {
-    fn encode(&self, agreed: &Agreed, out: &mut Vec<u8>) -> Result<(), Box<EncodeError>> {
-        let message = self.as_ref().expect("the message is in place");
-        agreed.format().encode(message, agreed.message_max, out)
-    }
-
-    fn size(&self) -> usize {
-        self.as_ref().map_or(0, size_of_message)
-    }
-
-    fn try_clone(&self) -> Option<AnyMessage> {
-        try_clone(self.as_ref()?).map(AnyMessage::new)
-    }
-}
-
-impl AnyMessage {
-    #[inline]
-    pub(crate) fn new<T: Message>(message: T) -> Self {
-        Self(smallbox!(Some(message)))
-    }
-
-    /// Appends the message to `out`. After an error, the caller removes what was appended.
-    pub(crate) fn encode(
-        &self,
-        agreed: &Agreed,
-        out: &mut Vec<u8>,
-    ) -> Result<(), Box<EncodeError>> {
-        self.0.encode(agreed, out)
-    }
-
-    /// Returns the size that counts for a limit in bytes.
-    pub(super) fn size(&self) -> usize {
-        self.0.size()
-    }
-
-    /// None if the message's `clone` panics.
-    pub(crate) fn try_clone(&self) -> Option<Self> {
-        self.0.try_clone()
-    }
-
-    pub(crate) fn into_typed<T: Message>(mut self) -> T {
-        let content: &mut dyn Any = &mut *self.0;
-        content
-            .downcast_mut()
-            .and_then(Option::<T>::take)
-            .expect("a topic has one type of messages")
-    }
-}
 
 /// A job moves through several queues. Above 128 bytes, each move is a call of `memcpy`.
 pub(crate) struct Job {
@@ -124,6 +58,8 @@ pub(crate) struct Tag {
     pub(super) is_repeated: bool,
     /// The job is repeated, and will not be repeated again.
     pub(crate) is_last_try: bool,
+    /// The job is a request, and its link has found that nothing waits for the answer.
+    pub(crate) is_abandoned: bool,
     /// How often the job was [moved](super::Recall::Move) since it was added or repeated.
     pub(crate) moves: u8,
 }
@@ -131,7 +67,15 @@ pub(crate) struct Tag {
 impl Job {
     #[inline]
     pub(crate) fn new(message: AnyMessage, seq: Option<Seq>, key: Option<u64>) -> Self {
-        let tag = Tag { order: 0, key, bytes: 0, is_repeated: false, is_last_try: false, moves: 0 };
+        let tag = Tag {
+            order: 0,
+            key,
+            bytes: 0,
+            is_repeated: false,
+            is_last_try: false,
+            is_abandoned: false,
+            moves: 0,
+        };
         let seq = seq.unwrap_or_default();
         Self {
             message,
@@ -151,6 +95,13 @@ impl Job {
 
     pub(crate) fn label(&self) -> Label {
         Label { seq: self.seq, repeats: self.repeats }
+    }
+
+    /// Returns true, once, if nothing waits for the answer to this request any more.
+    pub(crate) fn note_abandoned(&mut self) -> bool {
+        let is_new = self.asker.take_if(|asker| asker.is_closed()).is_some();
+        self.tag.is_abandoned |= is_new;
+        is_new
     }
 
     /// The first `later_from` of a worker stays: after its later failures, a pool that is full of bad jobs may have no

@@ -6,18 +6,21 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::in_flight::{InFlight, News, Question};
-use super::job::{AnyMessage, Job};
+use super::job::Job;
+use super::recalls::Recalls;
+use super::responder::Responder;
 use crate::node::identity::NodeId;
-use crate::node::link::record::{Label, Request};
-use crate::node::link::{Handover, Outcomes, Sink, Subscription, Supplier, TopicState};
+use crate::node::link::record::{Label, Note, Request};
+use crate::node::link::{AnyMessage, Handover, Hub, Reception, Subscription, Supplier, Supply};
 use crate::node::loss::Undeliverable;
 use crate::node::reason::Ended;
 
-pub(crate) struct LocalWorker {
+pub(super) struct LocalWorker {
     node: NodeId,
     subscription: Arc<Subscription>,
     in_flight: InFlight,
     handover: Handover,
+    recalls: Recalls,
     /// The copies of jobs that the worker's lane has yet to take.
     unsent: VecDeque<(Label, AnyMessage)>,
     /// The recall and the query that follow them.
@@ -30,22 +33,19 @@ pub(crate) struct LocalWorker {
 }
 
 impl LocalWorker {
-    pub(crate) fn new(
-        topic: &TopicState,
+    pub(super) fn new(
+        hub: &Hub,
         subscription: Arc<Subscription>,
         in_flight: InFlight,
-        sink: Box<dyn Sink>,
+        handover: Handover,
     ) -> Self {
-        let outcomes = match topic.is_service() {
-            true => Outcomes::of_server(&topic.core.engine, None),
-            false => subscription.new_receipts(),
-        };
         Self {
-            node: topic.core.id.clone(),
+            node: hub.core.id.clone(),
             supplier: Some(subscription.suppliers.add()),
             subscription,
             in_flight,
-            handover: Handover::new(sink, outcomes, true),
+            handover,
+            recalls: Recalls::default(),
             unsent: VecDeque::new(),
             recall: None,
             query: None,
@@ -53,17 +53,17 @@ impl LocalWorker {
         }
     }
 
-    pub(crate) async fn run(mut self) {
+    pub(super) async fn run(mut self) {
         let mut jobs = VecDeque::new();
         let mut is_closing = false;
         let reason = loop {
             let is_busy = self.is_busy();
-            let Self { node, subscription, in_flight, handover, unsent, .. } = &mut self;
-            let is_open = handover.is_open();
+            let Self { node, subscription, in_flight, handover, recalls, unsent, .. } = &mut self;
+            let is_open = recalls.is_open(handover);
             let outcome = handover.outcomes.news(&subscription.progress, 1);
             let news = tokio::select! {
                 biased;
-                placed = handover.place_copies(node, unsent), if is_busy => {
+                placed = place(handover, node, unsent), if is_busy => {
                     placed.map(|()| News::Jobs).ok_or(Ended::Dropped)
                 }
                 news = in_flight.news(!is_busy, &mut jobs) => news,
@@ -79,7 +79,7 @@ impl LocalWorker {
                 Ok(news) => self.tell_worker(news),
                 // No other worker gets the jobs of a node that has left.
                 Err(Ended::Left) => {}
-                Err(_) => self.handover.recall(),
+                Err(_) => self.recalls.recall(&mut self.handover),
             }
             self.tell_pool();
             match news {
@@ -118,19 +118,21 @@ impl LocalWorker {
             return;
         }
         if std::mem::take(&mut self.has_changed)
-            && let Some(responder) = self.handover.outcomes.responder()
+            && let Some(responder) = Responder::of(&mut *self.handover.outcomes)
         {
             self.in_flight.find_abandoned().into_iter().for_each(|index| responder.abandon(index));
         }
-        self.recall.take().into_iter().for_each(|recall| self.handover.answer_recall(recall));
+        if let Some(recall) = self.recall.take() {
+            self.recalls.handle_note(&mut self.handover, Note::Recall(recall));
+        }
     }
 
     /// Tells the pool what the worker has finished, and answers a query.
     fn tell_pool(&mut self) {
         let query = if self.is_busy() { None } else { self.query.take() };
-        let Self { subscription, in_flight, handover, .. } = self;
-        handover.recall_if_dropped();
-        if let Some(responder) = handover.outcomes.responder() {
+        let Self { subscription, in_flight, handover, recalls, .. } = self;
+        recalls.recall_if_dropped(handover);
+        if let Some(responder) = Responder::of(&mut *handover.outcomes) {
             for (index, response) in responder.take_responses() {
                 in_flight.respond(index, response);
             }
@@ -140,12 +142,11 @@ impl LocalWorker {
                 Request::take_all(&mut &news[..]).expect("the receipts write whole requests");
             requests.iter().for_each(|request| in_flight.handle_request(request));
         }
-        handover
-            .take_ready()
-            .into_iter()
-            .for_each(|it| in_flight.handle_request(&Request::Ready(it)));
+        if let Some(recall) = recalls.take_ready(handover) {
+            in_flight.handle_request(&Request::Ready(recall));
+        }
         if let Some(query) = query {
-            let status = handover.status(query, &subscription.activity);
+            let status = recalls.status(handover, query, &subscription.activity);
             in_flight.handle_request(&Request::Status(status));
         }
         in_flight.update();
@@ -153,4 +154,16 @@ impl LocalWorker {
             self.supplier = None;
         }
     }
+}
+
+/// Sends one run of jobs, and waits until it has its numbers. None if the receiver has gone. Cancel safe.
+async fn place(
+    lane: &mut Handover,
+    node: &NodeId,
+    copies: &mut VecDeque<(Label, AnyMessage)>,
+) -> Option<()> {
+    if !lane.has_run() {
+        lane.send_run(node, Supply::Copies(copies)).await?;
+    }
+    lane.place().await
 }

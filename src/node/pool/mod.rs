@@ -1,15 +1,35 @@
-//! `Pool`: the workers of one name, and the jobs of this node for them. The servers of a service are a pool, too.
+//! Pools: workers that share the messages of a topic. The servers of a service are a pool, too.
 //!
 //! ```text
-//!   group ──▶ feeder ──┐                   ┌──▶ link ═══════▶ worker on another node
+//!   group ──▶ Feeder ──┐                   ┌──▶ WorkerLink ══ link ══▶ Recalls ──▶ worker on another node
 //!                      ├──▶ Pool: Schedule ┤
-//!   Service::ask ──────┘                   └──▶ task ───────▶ worker on this node
+//!   Service::ask ──────┘                   └──▶ LocalWorker ─────────────────────▶ worker on this node
 //! ```
 //!
-//! Each publisher's node has its own pool, so nodes need not agree on anything. `job` has what passes, `worker` what is
-//! known of a worker, and `schedule` decides. The pool puts the schedule behind a lock. `intake` admits jobs within the
-//! limits, `lane_ages` knows how long they have waited before that, and `handle` is a link's view of the pool. Feeders
-//! and links are tasks: see `publish`.
+//! Each publisher's node has its own [`Pool`], so nodes need not agree on anything.
+//!
+//! # The path of a job
+//!
+//! | | file | function |
+//! |---|---|---|
+//! | The feeder reads the pool's member of the group, and copies the message. | `feeder`, `work` | `feed`, `take_next` |
+//! | The pool admits the job within its limits. | `intake` | `add` |
+//! | The schedule assigns it to a worker, and wakes the task of that worker. | `schedule` | `assign` |
+//! | That task takes the job, and keeps it until it is finished. | `handle`, `in_flight` | `poll_news`, `hold` |
+//! | It sends the job over a [link](super::link), | `worker_link` | `push_jobs` |
+//! | or hands a copy to a worker of this node. | `local_worker` | `run` |
+//! | The worker's node reports the outcome. | `recalls` | `take_news` |
+//! | The job is finished or repeated, and the worker has credit again. | `in_flight` | `handle_request`, `update` |
+//!
+//! # Other files
+//!
+//! | file | content |
+//! |---|---|
+//! | `job`, `worker` | what passes; what the schedule knows of a worker |
+//! | `lane_ages` | how long the messages have waited that a full pool has not admitted |
+//! | `life` | a pool without a worker lingers, is absent, and is forgotten |
+//! | `responder` | the requests that a server holds, and their answers |
+//! | `pools` | the pools of one topic, and how a worker joins one |
 
 mod feeder;
 mod handle;
@@ -19,21 +39,18 @@ mod job;
 mod lane_ages;
 mod life;
 mod local_worker;
+mod pools;
+mod recalls;
 mod responder;
 mod schedule;
+mod work;
 mod worker;
 mod worker_link;
 
-pub(super) use feeder::require_pool;
-pub(super) use handle::WorkerHandle;
-pub(super) use in_flight::InFlight;
 pub use job::AskError;
-pub(super) use job::{AnyMessage, Job, Responded, Response, Tag};
-pub(super) use life::POOL_CAPACITY;
-pub(super) use local_worker::LocalWorker;
-pub(super) use responder::Responder;
-pub(super) use worker::Profile;
-pub(super) use worker_link::{Responses, WorkerLink};
+pub(super) use job::{Job, Responded, Response, Tag};
+pub(super) use pools::{POOL_CAPACITY, Pools, worker_of};
+pub(super) use work::{Messages, Work};
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -43,6 +60,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot};
 
 use crate::node::identity::NodeId;
+use crate::node::link::Pace;
 use crate::node::reason::Ended;
 use crate::node::stats::{PoolStats, WorkerStats};
 use crate::node::time::now;
@@ -50,14 +68,15 @@ use crate::sync::{Mutex, unique_id};
 use crate::{Address, Clock, Progress, Seq};
 use lane_ages::LaneAges;
 use schedule::Schedule;
-use worker::{Duty, Worker};
+use work::Requests;
+use worker::{Duty, Profile, Worker};
 
 /// The most jobs that a worker may hold.
 pub(super) const PREFETCH_MAX: usize = 1 << 16;
 
 pub(super) struct Pool {
     pub(super) name: String,
-    pub(super) limits: Limits,
+    pub(super) rules: Rules,
     /// This lock orders the changes of the workers. It comes before that of `state`.
     pub(super) inlets: Mutex<Inlets>,
     state: Mutex<State>,
@@ -66,15 +85,39 @@ pub(super) struct Pool {
     created_at: Instant,
 }
 
-pub(super) struct Limits {
+#[derive(Clone, Copy)]
+pub(super) struct Rules {
+    pub(super) work: &'static dyn Work,
+    /// Whether a reply finishes a job, and not the worker's progress.
+    pub(super) has_replies: bool,
     /// How many jobs may wait for a worker.
     pub(super) jobs: usize,
     /// With so many bytes of unfinished jobs, the pool takes no further one.
     pub(super) bytes: Option<usize>,
-    /// Whether a full pool applies backpressure for any time. Otherwise it skips.
-    pub(super) waits: bool,
-    /// How long the pool outlives its last worker.
-    pub(super) linger: Duration,
+    /// A worker gets no further job while those that it has not begun have so many bytes.
+    pub(super) unbegun_bytes_max: usize,
+    /// Whether a full pool applies backpressure, or skips.
+    pub(super) pace: Pace,
+    /// How long the pool outlives its last worker, if at all.
+    pub(super) linger: Option<Duration>,
+    /// How often a job goes to another worker.
+    pub(super) repeats_max: u32,
+    pub(super) job_timeout: Option<Duration>,
+}
+
+impl Rules {
+    /// Returns the rules for the servers of a service. A request runs at most once, and waits for no new server.
+    pub(super) fn for_requests(self) -> Self {
+        let unbegun_bytes_max = usize::MAX;
+        Self {
+            work: &Requests,
+            has_replies: true,
+            unbegun_bytes_max,
+            linger: None,
+            repeats_max: 0,
+            ..self
+        }
+    }
 }
 
 /// How the messages of the topic's group reach the pool.
@@ -140,10 +183,10 @@ pub(super) struct Orphans {
 }
 
 impl Pool {
-    pub(super) fn new(name: String, limits: Limits) -> Self {
+    pub(super) fn new(name: String, rules: Rules) -> Self {
         Self {
             name,
-            limits,
+            rules,
             inlets: Mutex::default(),
             state: Mutex::default(),
             changed: Notify::new(),
@@ -187,7 +230,6 @@ impl Pool {
     }
 
     pub(super) fn join(&self, id: u64, profile: Profile) {
-        let profile = Profile { prefetch: profile.prefetch.clamp(1, PREFETCH_MAX), ..profile };
         self.change(|state| {
             state.stop_lingering();
             state.absence = None;

@@ -8,6 +8,7 @@
 //! request stays open until the server has let go of that reply. So requests that time out cannot pile up at a stuck
 //! server.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,12 +18,14 @@ use tokio::sync::Notify;
 
 use super::job::Response;
 use crate::node::codec::{Agreed, Message};
-use crate::node::link::record::Incoming;
+use crate::node::identity::NodeId;
+use crate::node::link::record::{Incoming, Label};
+use crate::node::link::{Outcomes, Subscription, Wrap};
 use crate::node::loss::Undeliverable;
 use crate::sync::Mutex;
-use crate::{Answer, Engine, Reply, TryAnswerError};
+use crate::{Answer, Engine, Progress, Reply, Seq, TryAnswerError};
 
-pub(crate) struct Responder {
+pub(super) struct Responder {
     engine: Engine,
     /// None for the requests of this node.
     encoder: Option<Agreed>,
@@ -36,7 +39,7 @@ pub(crate) struct Responder {
     written: VecDeque<(u64, Vec<u8>)>,
     /// The present stream has yet to carry those.
     is_resumed: bool,
-    pub(crate) signal: Arc<Signal>,
+    signal: Arc<Signal>,
 }
 
 struct Open {
@@ -46,11 +49,11 @@ struct Open {
 
 /// Tells the task of the link which answers to look at.
 #[derive(Default)]
-pub(crate) struct Signal {
+struct Signal {
     woken: Mutex<Vec<u64>>,
     /// The abandoned requests whose replies have gone.
     released: Mutex<Vec<u64>>,
-    pub(crate) changed: Arc<Notify>,
+    changed: Arc<Notify>,
 }
 
 struct AnswerWaker {
@@ -117,7 +120,12 @@ impl<A: Message> AnyAnswer for Answer<A> {
 }
 
 impl Responder {
-    pub(crate) fn new(engine: Engine, encoder: Option<Agreed>) -> Self {
+    /// Returns the responder of a server's link. None for a worker's.
+    pub(super) fn of(outcomes: &mut dyn Outcomes) -> Option<&mut Self> {
+        (outcomes as &mut dyn Any).downcast_mut()
+    }
+
+    pub(super) fn new(engine: Engine, encoder: Option<Agreed>) -> Self {
         Self {
             engine,
             encoder,
@@ -132,7 +140,7 @@ impl Responder {
     }
 
     /// Returns the reply for the next request.
-    pub(crate) fn reply<A: Message>(&mut self) -> Reply<A> {
+    fn reply<A: Message>(&mut self) -> Reply<A> {
         let (reply, answer) = self.engine.reply();
         let index = self.next_index();
         let waker = Arc::new(AnswerWaker { signal: self.signal.clone(), index }).into();
@@ -141,32 +149,18 @@ impl Responder {
         reply
     }
 
-    /// The next request does not reach the server.
-    pub(crate) fn refuse(&mut self, reason: Undeliverable) {
-        let index = self.next_index();
-        self.responses.push((index, Response::BadRequest(reason)));
-    }
-
     fn next_index(&mut self) -> u64 {
         self.requests += 1;
         self.requests - 1
     }
 
     /// Closes the reply of a request.
-    pub(crate) fn abandon(&mut self, index: u64) {
+    pub(super) fn abandon(&mut self, index: u64) {
         if let Some(Open { answer, .. }) = self.open.remove(&index) {
             self.abandoned.insert(index);
             answer.abandon(
                 Arc::new(Witness(AnswerWaker { signal: self.signal.clone(), index })).into(),
             );
-        }
-    }
-
-    /// The server will not begin a request. The drop of its reply still wakes the link: the server is ready then.
-    pub(crate) fn add_recalled(&mut self, index: u64) {
-        self.abandon(index);
-        if self.abandoned.remove(&index) {
-            self.responses.push((index, Response::Recalled));
         }
     }
 
@@ -180,7 +174,7 @@ impl Responder {
     }
 
     /// Takes the new responses.
-    pub(crate) fn take_responses(&mut self) -> Vec<(u64, Response)> {
+    pub(super) fn take_responses(&mut self) -> Vec<(u64, Response)> {
         let woken = std::mem::take(&mut *self.signal.woken.lock());
         woken.into_iter().for_each(|index| self.look_at(index));
         for index in std::mem::take(&mut *self.signal.released.lock()) {
@@ -191,8 +185,30 @@ impl Responder {
         std::mem::take(&mut self.responses)
     }
 
+    /// Whether there is something to tell without a further wait.
+    fn has_news(&self) -> bool {
+        self.is_resumed || !self.responses.is_empty()
+    }
+}
+
+impl Outcomes for Responder {
+    /// A failed request is the asker's to deal with, and no loss of the server.
+    fn add_gap(&mut self, _: &Subscription, rejection: Option<&Undeliverable>) {
+        let reason = rejection.cloned().unwrap_or(Undeliverable::Skipped);
+        let index = self.next_index();
+        self.responses.push((index, Response::BadRequest(reason)));
+    }
+
+    /// The server will not begin a request. The drop of its reply still wakes the link: the server is ready then.
+    fn add_recalled(&mut self, index: u64) {
+        self.abandon(index);
+        if self.abandoned.remove(&index) {
+            self.responses.push((index, Response::Recalled));
+        }
+    }
+
     /// Returns the bytes of the responses that the present stream has not carried.
-    pub(crate) fn take_news(&mut self) -> Vec<u8> {
+    fn take_news(&mut self, _: &Progress) -> Vec<u8> {
         let first = if std::mem::take(&mut self.is_resumed) { 0 } else { self.written.len() };
         let responses = self.take_responses().into_iter();
         self.written.extend(responses.map(|(index, response)| (index, response.into_wire())));
@@ -205,24 +221,29 @@ impl Responder {
     }
 
     /// The asker's node has this response, and those that were written before it.
-    pub(crate) fn confirm(&mut self, index: u64) {
+    fn confirm(&mut self, index: u64) {
         if let Some(position) = self.written.iter().position(|(known, _)| *known == index) {
             self.written.drain(..=position);
         }
     }
 
-    /// Another stream takes over. What the last one has carried may be lost.
-    pub(crate) fn resume(&mut self) {
+    fn resume(&mut self) {
         self.is_resumed = true;
     }
 
     /// Whether the present stream has yet to carry a response.
-    pub(crate) fn is_open(&self) -> bool {
+    fn is_open(&self) -> bool {
         self.has_news() || !self.open.is_empty() || !self.abandoned.is_empty()
     }
 
-    /// Whether there is something to tell without a further wait.
-    pub(crate) fn has_news(&self) -> bool {
-        self.is_resumed || !self.responses.is_empty()
+    fn next_news(&self, _: u64) -> (Option<Seq>, Arc<Notify>) {
+        (self.has_news().then_some(Seq::ZERO), self.signal.changed.clone())
+    }
+}
+
+impl<T: Send + 'static, A: Message> Wrap<T> for (T, Reply<A>) {
+    #[inline]
+    fn wrap(_: &NodeId, _: Label, outcomes: Option<&mut dyn Outcomes>, request: T) -> Self {
+        (request, outcomes.and_then(Responder::of).expect("a server has a responder").reply())
     }
 }

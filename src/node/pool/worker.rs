@@ -3,10 +3,13 @@
 use std::collections::{HashSet, VecDeque};
 use std::task::Waker;
 
+use super::PREFETCH_MAX;
 use super::job::{Job, Tag, Tick};
 use crate::engine::key_hash::mix;
 use crate::node::identity::NodeId;
+use crate::node::link::share;
 use crate::node::reason::Ended;
+use crate::node::wire::PoolTerms;
 
 /// What a worker joins with.
 pub(crate) struct Profile {
@@ -17,6 +20,19 @@ pub(crate) struct Profile {
     /// Decides over its keys.
     pub(crate) share: u64,
     pub(crate) prefetch: usize,
+}
+
+impl Profile {
+    pub(super) fn new(
+        node: &NodeId,
+        subscription: u64,
+        name: &Option<String>,
+        terms: &PoolTerms,
+    ) -> Self {
+        let (share, prefetch) =
+            (share(name.as_deref(), node, subscription), terms.prefetch.clamp(1, PREFETCH_MAX));
+        Self { node: node.clone(), name: name.clone(), subscription, share, prefetch }
+    }
 }
 
 /// In the order of preference.
@@ -59,7 +75,7 @@ pub(crate) struct Health {
     pub(crate) running: usize,
     /// How many of them do not count against its prefetch, since several threads share it.
     pub(crate) exempt: usize,
-    pub(crate) waiting: Waiting,
+    pub(crate) waiting: WaitingJobs,
     /// How many jobs of this publisher it has finished between the last two ticks.
     pub(crate) finished_lately: usize,
     /// How many jobs of other publishers waited there at its last answer.
@@ -86,7 +102,7 @@ pub(crate) enum Occupation {
 
 /// The jobs that are known to wait at a worker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Waiting {
+pub(crate) struct WaitingJobs {
     pub(crate) jobs: usize,
     /// Of the oldest one, if there is any.
     pub(crate) added_at_ms: u32,

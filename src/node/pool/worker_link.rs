@@ -13,7 +13,7 @@ use super::job::{AnyFormat, Job, Response};
 use crate::Seq;
 use crate::node::codec::Agreed;
 use crate::node::link::record::{Malformed, Outgoing, Request};
-use crate::node::link::{Halt, Remote, Source, Taking, TopicState};
+use crate::node::link::{Halt, Hub, Remote, Source, Taking};
 use crate::node::loss::Undeliverable;
 use crate::node::quic::Acknowledged;
 use crate::node::reason::Ended;
@@ -26,7 +26,7 @@ const UNCONFIRMED_BYTES_MAX: usize = 64 << 10;
 const RESPONSE_EXTRA: usize = 1 << 10;
 
 pub(crate) struct WorkerLink {
-    topic: Arc<TopicState>,
+    hub: Arc<Hub>,
     remote: Arc<Remote>,
     in_flight: InFlight,
     agreed: Agreed,
@@ -42,7 +42,7 @@ pub(crate) struct WorkerLink {
     reason: Ended,
 }
 
-pub(crate) struct Responses {
+struct Responses {
     format: AnyFormat,
     bytes_max: usize,
     /// The parts of the next response.
@@ -52,8 +52,8 @@ pub(crate) struct Responses {
 }
 
 impl Responses {
-    pub(crate) fn new(format: AnyFormat, answer_max: usize) -> Self {
-        let bytes_max = answer_max.saturating_add(RESPONSE_EXTRA);
+    fn new(Agreed { format, wire_max, .. }: Agreed) -> Self {
+        let bytes_max = wire_max.saturating_add(RESPONSE_EXTRA);
         Self { format, bytes_max, partial: Vec::new(), unconfirmed: 0, unconfirmed_bytes: 0 }
     }
 
@@ -77,14 +77,14 @@ impl Responses {
 
 impl WorkerLink {
     pub(crate) fn new(
-        topic: Arc<TopicState>,
+        hub: Arc<Hub>,
         remote: Arc<Remote>,
         (in_flight, joined_at): (InFlight, Seq),
         agreed: Agreed,
-        responses: Option<Responses>,
+        answers: Option<Agreed>,
     ) -> Self {
         Self {
-            topic,
+            hub,
             remote,
             in_flight,
             agreed,
@@ -92,7 +92,7 @@ impl WorkerLink {
             joined_at,
             jobs: VecDeque::new(),
             full_packets: 0,
-            responses,
+            responses: answers.map(Responses::new),
             reason: Ended::Down,
         }
     }
@@ -231,6 +231,6 @@ impl Drop for WorkerLink {
         self.in_flight.hold(&mut self.jobs, |_, _| Ok(0));
         let end = LinkEnd { reason: self.reason, messages: Some(self.in_flight.unfinished()) };
         let undelivered = self.in_flight.end(self.reason);
-        self.topic.forget(&self.remote, end, undelivered);
+        self.hub.forget(&self.remote, end, undelivered);
     }
 }

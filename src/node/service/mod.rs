@@ -106,7 +106,7 @@ impl<Q: Message, A: Message> Service<Q, A> {
         answers: Encoding<A>,
     ) -> Result<Self, TopicError> {
         let requests = options.open_encoded(name, requests, Some(Arc::new(answers)))?;
-        let servers = requests.state.pool(SERVERS);
+        let servers = requests.state.pools.get(SERVERS);
         Ok(Self { requests, servers, answer: PhantomData })
     }
 

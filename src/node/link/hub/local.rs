@@ -1,13 +1,11 @@
-//! `Local`: what a topic knows of a subscriber on this node.
+//! `Local`: what a hub knows of a subscriber on this node.
 
 use std::sync::Arc;
 
-use tokio::sync::watch;
-
+use super::Route;
 use super::presence::Listener;
 use crate::node::link::subscription::{Newcomer, Phase, Subscription};
 use crate::node::peers::Peer;
-use crate::node::pool::WorkerHandle;
 use crate::sync::Mutex;
 use crate::{Address, Progress, Receiver, Seq};
 
@@ -16,43 +14,25 @@ pub(crate) type Follow = Arc<dyn Fn(&Arc<Peer>, Newcomer) + Send + Sync>;
 
 pub(crate) struct Local {
     pub(crate) subscription: Arc<Subscription>,
-    /// Where the messages of this node go: a member of the topic's group. For a worker, it is only a name.
+    /// Names the subscriber in the group. It is a member there, unless the route has one for several subscribers.
     pub(crate) member: Address<()>,
-    pub(crate) route: Route,
-    pub(crate) receiver: Reader,
+    pub(crate) route: Box<dyn Route>,
+    pub(crate) receiver: ReceiverView,
     /// None when the subscription takes nothing new from other nodes.
     pub(crate) follow: Mutex<Option<Follow>>,
     /// None when the member leaves the group.
     pub(crate) listener: Mutex<Option<Listener>>,
 }
 
-/// How the messages of this node reach the subscriber.
-pub(crate) enum Route {
-    /// Its receiver is the member.
-    Member,
-    /// A task reads the member.
-    Forwarder(Reader),
-    /// A task takes jobs from a pool. `ended` closes with that task.
-    Worker { worker: WorkerHandle, ended: watch::Receiver<()> },
-}
-
 /// A receiver of any type, as other threads see it.
-pub(crate) struct Reader {
+pub(crate) struct ReceiverView {
     pub(crate) progress: Progress,
     pub(crate) address: Address<()>,
 }
 
-impl Reader {
+impl ReceiverView {
     pub(crate) fn of<T: Send + 'static>(receiver: &mut Receiver<T>) -> Self {
         Self { progress: receiver.internal_progress(), address: receiver.address().cast() }
-    }
-
-    pub(crate) fn has_left(&self) -> bool {
-        self.address.has_left()
-    }
-
-    pub(crate) fn unread(&self) -> u64 {
-        self.address.unread()
     }
 
     /// The number of the last event that the receiver was given, of those that were sent by now.
@@ -61,7 +41,7 @@ impl Reader {
     }
 
     /// Waits until the receiver has handled all that it gets. False if it is dropped before.
-    async fn finished(&self) -> bool {
+    pub(crate) async fn finished(&self) -> bool {
         loop {
             let given = self.given();
             self.progress.reached(given).await.ok();
@@ -91,17 +71,19 @@ impl Local {
         self.member.id() == id || self.receiver.address.id() == id
     }
 
-    pub(crate) fn forwarder(&self) -> Option<&Reader> {
-        if let Route::Forwarder(member) = &self.route { Some(member) } else { None }
+    /// Whether the receiver has closed itself, and has got all messages. The subscriber finishes them without it.
+    pub(crate) fn only_finishes(&self) -> bool {
+        self.route.outlasts_receiver() && self.subscription.suppliers.is_complete()
     }
 
-    pub(crate) fn worker(&self) -> Option<&WorkerHandle> {
-        if let Route::Worker { worker, .. } = &self.route { Some(worker) } else { None }
+    /// Whether the drop of its receiver has ended the subscriber.
+    pub(crate) fn is_dropped(&self) -> bool {
+        self.receiver.address.has_left() && !self.only_finishes()
     }
 
     /// The receivers that a message of this node passes, in order.
-    pub(crate) fn readers(&self) -> impl Iterator<Item = &Reader> {
-        self.forwarder().into_iter().chain([&self.receiver])
+    pub(crate) fn readers(&self) -> impl Iterator<Item = &ReceiverView> {
+        self.route.forwarder().into_iter().chain([&self.receiver])
     }
 
     /// Subscribes at another node, once.
@@ -120,7 +102,7 @@ impl Local {
     /// Waits until a drain has put everything into the subscriber's lanes.
     pub(crate) async fn handed_over(&self) {
         self.subscription.suppliers.ended().await;
-        if let Some(member) = self.forwarder() {
+        if let Some(member) = self.route.forwarder() {
             member.finished().await;
         }
     }
@@ -128,14 +110,7 @@ impl Local {
     /// Waits until the tasks of a drain have ended. Returns whether nothing was lost.
     pub(crate) async fn tasks_ended(&self) -> bool {
         let is_whole = self.subscription.links_ended().await;
-        match &self.route {
-            Route::Member => is_whole,
-            Route::Forwarder(member) => member.finished().await && is_whole,
-            Route::Worker { ended, .. } => {
-                ended.clone().changed().await.ok();
-                is_whole
-            }
-        }
+        self.route.ended().await && is_whole
     }
 
     /// Waits for the end of a drain. Returns whether the subscriber has handled everything.

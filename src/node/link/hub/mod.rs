@@ -1,47 +1,54 @@
-//! What the handles of a topic share with the tasks of its links.
+//! `Hub`: the links of one topic at this node, in both directions, and what they share.
 //!
-//! The state knows no type of messages, so it is compiled once. `messages` has the parts that do, and `source` what a
-//! link needs of them. `pools` lets pools join the group, linger and leave.
+//! The hub knows no type of messages, so it is compiled once. It knows each subscriber only by a [`Route`].
+//!
+//! | file | content |
+//! |---|---|
+//! | `terms` | what the two ends of a link agree on |
+//! | `presence` | whether there is a subscriber, and how many |
+//! | `reports` | the receivers of what is undelivered |
+//! | `local`, `remote` | a subscriber on this node, and one on another node |
 
 mod local;
 mod presence;
 mod remote;
 mod reports;
+mod terms;
 
-pub(crate) use local::{Follow, Local, Reader, Route};
-pub(crate) use presence::{Presence, SubscriberCount, is_subscriber};
+pub(crate) use local::{Follow, Local, ReceiverView};
+pub(crate) use presence::is_subscriber;
 pub(crate) use remote::{Command, Commands, Remote};
-pub(crate) use reports::{Reporter, Reports, discard, push, try_clone, unpacked};
+pub(crate) use reports::{Reporter, push};
+pub(crate) use terms::{Terms, other_codec};
 
 use std::any::Any;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
-use super::slow::{Pace, Slow};
 use super::subscription::Phase;
-use crate::node::codec::{Agreed, AnyEncoding, Offer};
+use crate::node::codec::Message;
 use crate::node::core::Core;
 use crate::node::event::Event;
 use crate::node::identity::NodeId;
-use crate::node::loss::Gap;
+use crate::node::loss::{Gap, Undeliverable, Undelivered};
 use crate::node::peers::remember;
-use crate::node::pool::{POOL_CAPACITY, Pool};
-use crate::node::reason::{Ended, Refusal};
+use crate::node::reason::Ended;
 use crate::node::registry::PastLink;
 use crate::node::stats::Earlier;
-use crate::node::topic::AnyMessages;
-use crate::node::wire::{AnswerTerms, LinkEnd};
+use crate::node::tasks::BoxFuture;
+use crate::node::wire::LinkEnd;
 use crate::sync::Mutex;
 use crate::{Address, Group, Notice, Receiver, Seq, Ticket};
 use local::CloseOnDrop;
+use presence::{Presence, SubscriberCount};
+use reports::{AnyReports, Reports};
 
-pub(crate) struct TopicState {
+pub(crate) struct Hub {
     pub(crate) this: Weak<Self>,
     pub(crate) core: Arc<Core>,
     pub(crate) name: String,
-    pub(crate) settings: Arc<Settings>,
+    pub(crate) terms: Terms,
     /// No message of an earlier topic of this name has a higher number.
     pub(crate) sent_earlier: Seq,
     pub(crate) group: Group<()>,
@@ -57,104 +64,76 @@ pub(crate) struct TopicState {
     pub(crate) earlier: Mutex<Earlier>,
     /// Subscribers on this node.
     pub(crate) locals: Mutex<Vec<Arc<Local>>>,
-    /// The pools that have a worker or a handle, or that linger.
-    pub(crate) pools: Mutex<Vec<Weak<Pool>>>,
-    pub(crate) messages: Box<dyn AnyMessages>,
+    pub(crate) undelivered: Box<dyn AnyReports>,
     pub(crate) presence: Presence,
     pub(crate) undelivered_count: AtomicU64,
-    /// That count at the last flush of any handle.
-    pub(crate) flushed: AtomicU64,
     /// How many messages of other nodes have arrived, counted once for each subscription.
     pub(crate) received: AtomicU64,
     pub(crate) subscriber_count: SubscriberCount,
 }
 
-pub(crate) struct Settings {
-    /// What both ends of a subscription call the messages' type, if they do.
-    pub(crate) schema: Option<String>,
-    pub(crate) encoding: Arc<dyn AnyEncoding>,
-    pub(crate) message_max: usize,
-    /// How many messages the lanes to a subscriber hold.
-    pub(crate) capacity: Option<usize>,
-    /// How many bytes of unfinished jobs a pool takes.
-    pub(crate) capacity_bytes: Option<usize>,
-    pub(crate) policy: Policy,
-    /// The node forgets these settings with the topic.
-    pub(crate) is_temporary: bool,
-    /// Of a service.
-    pub(crate) answers: Option<Arc<dyn AnyEncoding>>,
-}
+/// How the messages of this node reach one subscriber, on any node.
+pub(crate) trait Route: Any + Send + Sync {
+    /// Takes no new messages. The subscriber gets what was sent before.
+    fn dismiss(&self, hub: &Hub);
 
-/// The settings that a service does not have.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Policy {
-    pub(crate) slow: Slow,
-    pub(crate) patience: Duration,
-    /// How many broadcasts are kept for late subscribers, and how many bytes of them.
-    pub(crate) retain: usize,
-    pub(crate) retain_bytes: Option<usize>,
-    /// How often a job goes to another worker.
-    pub(crate) repeats_max: u32,
-    pub(crate) job_timeout: Option<Duration>,
-    pub(crate) linger: Duration,
-    pub(crate) required_pools: Vec<String>,
-}
+    /// The subscriber of this node has ended.
+    fn end(&self, hub: &Hub, reason: Ended);
 
-impl Default for Policy {
-    fn default() -> Self {
-        Self {
-            slow: Slow::Wait,
-            patience: Duration::from_millis(4),
-            retain: 0,
-            retain_bytes: None,
-            repeats_max: 2,
-            job_timeout: None,
-            linger: Duration::from_secs(10),
-            required_pools: Vec::new(),
-        }
+    /// Whether the subscriber can still be dismissed.
+    fn is_member(&self, hub: &Hub) -> bool;
+
+    /// Whether the route may get further messages when the node leaves. It then ends the subscription itself.
+    fn outlasts_leave(&self) -> bool;
+
+    /// Whether the subscriber can finish a message after its receiver has closed and gone.
+    fn outlasts_receiver(&self) -> bool {
+        false
     }
+
+    /// Returns the receiver that a message passes before the subscriber's own, if there is one.
+    fn forwarder(&self) -> Option<&ReceiverView> {
+        None
+    }
+
+    /// Waits until a dismissed route to a subscriber of this node has ended. Returns whether nothing was lost.
+    fn ended(&self) -> BoxFuture<'_, bool>;
 }
 
-impl TopicState {
+impl Hub {
+    /// Creates the hub of a group, for messages of the type `T`.
+    pub(crate) fn new<T: Message>(
+        core: &Arc<Core>,
+        name: &str,
+        terms: Terms,
+        group: Group<()>,
+    ) -> Arc<Self> {
+        Arc::new_cyclic(|this| Self {
+            this: this.clone(),
+            core: core.clone(),
+            name: name.to_owned(),
+            terms,
+            sent_earlier: core.topics.last_freed(),
+            source: Mutex::new(Some(Box::new(group.cast::<T>().broadcaster()))),
+            group,
+            remotes: Mutex::default(),
+            past_links: Mutex::default(),
+            strangers: Mutex::default(),
+            earlier: Mutex::default(),
+            locals: Mutex::default(),
+            undelivered: Box::new(Reports::<Undelivered<T>>::new()),
+            presence: Presence::default(),
+            undelivered_count: AtomicU64::new(0),
+            received: AtomicU64::new(0),
+            subscriber_count: SubscriberCount::default(),
+        })
+    }
+
     /// Creates a receiver with the topic's name and sizes. Its lanes hold at least so many messages.
     pub(crate) fn new_receiver<U: Send + 'static>(&self, messages: usize) -> Receiver<U> {
         let options = self.core.engine.options().name(&self.name);
         let options = options.capacity(self.group.capacity().max(messages).min(1 << 31));
         options.receiver().expect("the sizes are in range")
-    }
-
-    /// Returns the capacity that the topic has, or has the effect of. None if its defaults differ from each other.
-    pub(crate) fn capacity(&self) -> Option<usize> {
-        let is_uniform =
-            self.group.capacity() == POOL_CAPACITY && self.settings.policy.slow == Slow::Wait;
-        self.settings.capacity.or_else(|| is_uniform.then_some(POOL_CAPACITY))
-    }
-
-    /// Returns the policy for one more subscriber that can be slow.
-    pub(crate) fn pace(&self) -> Pace {
-        Pace::new(self.settings.policy.slow, self.settings.policy.patience)
-    }
-
-    pub(crate) fn is_service(&self) -> bool {
-        self.settings.answers.is_some()
-    }
-
-    /// Returns the lower one of this node's limit for a message, and that of another node.
-    pub(crate) fn message_max_with(&self, theirs: u64) -> usize {
-        self.settings.message_max.min(theirs.try_into().unwrap_or(usize::MAX))
-    }
-
-    /// What this end of a service says of its answers.
-    pub(crate) fn answer_terms(&self) -> Option<AnswerTerms> {
-        let offer = self.settings.answers.as_ref()?.offer();
-        Some(AnswerTerms { message_max: self.settings.message_max as u64, offer })
-    }
-
-    pub(crate) fn agree_on_answers(&self, theirs: &AnswerTerms) -> Result<Agreed, Refusal> {
-        let ours = self.settings.answers.as_ref();
-        let ours = ours.ok_or_else(|| Refusal::Service { topic: self.name.clone() })?;
-        let agreed = ours.agree(&theirs.offer, self.message_max_with(theirs.message_max));
-        agreed.ok_or_else(|| self.other_codec(&ours.offer(), &theirs.offer))
     }
 
     /// Sends a gap to a subscriber. None if its receiver has gone.
@@ -163,9 +142,40 @@ impl TopicState {
         self.core.engine.notify(subscriber, Notice::gap(gap, missing)).ok()
     }
 
-    pub(crate) fn other_codec(&self, publisher: &Offer, subscriber: &Offer) -> Refusal {
-        let (expected, found) = (publisher.codec_name(), subscriber.codec_name());
-        Refusal::OtherCodec { topic: self.name.clone(), expected, found }
+    /// Returns the receivers of what is undelivered.
+    pub(crate) fn reports<T: Message>(&self) -> &Reports<Undelivered<T>> {
+        (&*self.undelivered as &dyn Any).downcast_ref().expect("a topic has one type of messages")
+    }
+
+    /// Counts the undelivered messages of a subscriber on `node`, and passes them on. Each has its number if there is
+    /// one, and its value if there is a copy.
+    pub(crate) fn report<T: Message>(
+        &self,
+        messages: Vec<(Option<Seq>, Option<T>)>,
+        node: &NodeId,
+        reason: &Undeliverable,
+    ) {
+        if messages.is_empty() {
+            return;
+        }
+        self.core.topics.note_loss();
+        // Relaxed: a count.
+        self.undelivered_count.fetch_add(messages.len() as u64, Relaxed);
+
+        let undelivered = |(seq, message): (_, Option<T>)| {
+            Some(Undelivered { message: message?, node: node.clone(), reason: reason.clone(), seq })
+        };
+        self.reports().send(messages.into_iter().map(undelivered).collect());
+    }
+
+    /// A subscriber on this `node` has joined. It is a loss if a publisher has not waited for it at the start.
+    pub(crate) fn check_start_up(&self, node: &NodeId) {
+        if self.core.start_up.may_have_missed(node, &self.core.id) {
+            self.group.assign_sent();
+            if self.group.last_broadcast() > Seq::ZERO {
+                self.core.topics.note_loss();
+            }
+        }
     }
 
     pub(crate) fn count_received(&self, messages: u64) {
@@ -181,10 +191,7 @@ impl TopicState {
     /// Takes a subscriber of another node out of the group. Its account gets what was sent before.
     pub(crate) fn dismiss(&self, remote: &Remote) {
         remote.stop_listening();
-        match &remote.worker {
-            Some(worker) => self.change_workers(&worker.pool, || worker.drain()),
-            None => self.dismiss_member(&remote.address),
-        }
+        remote.route.dismiss(self);
     }
 
     /// A subscriber of this node takes nothing new from any node.
@@ -202,7 +209,7 @@ impl TopicState {
         self.drain_local(&local);
         // Any other subscriber finishes its messages without the end. So its receiver closes after its links, when the
         // publishers know of that.
-        if self.is_service() || local.receiver.address.endpoint.is_stage() {
+        if local.route.outlasts_receiver() || local.receiver.address.endpoint.is_stage() {
             local.subscription.begin_closing();
         }
         let (group, closing) = (self.group.clone(), CloseOnDrop(local.receiver.address.clone()));
@@ -214,26 +221,13 @@ impl TopicState {
         true
     }
 
-    /// Whether this is a server whose receiver has closed itself, and has got all requests. Its replies outlive that
-    /// receiver.
-    pub(crate) fn only_answers(&self, local: &Local) -> bool {
-        self.is_service() && local.subscription.suppliers.is_complete()
-    }
-
-    /// Whether the drop of its receiver has ended a subscriber of this node.
-    pub(crate) fn is_dropped(&self, local: &Local) -> bool {
-        local.receiver.has_left() && !self.only_answers(local)
-    }
-
     /// A subscriber of this node takes nothing new from this node. It gets what was sent before.
     pub(crate) fn dismiss_local(&self, local: &Local) {
         *local.listener.lock() = None;
-        match local.worker() {
-            Some(worker) => self.change_workers(&worker.pool, || worker.drain()),
-            None => self.dismiss_member(&local.member),
-        }
+        local.route.dismiss(self);
     }
 
+    /// Takes a member out of the group, after what was sent to it.
     pub(crate) fn dismiss_member(&self, member: &Address<()>) {
         self.group.dismiss(member);
         self.count_subscribers();
@@ -255,24 +249,14 @@ impl TopicState {
 
     /// Removes the subscriber with this receiver, `at_once` or after what was sent to it. False if there is none.
     pub(crate) fn remove(&self, receiver: u64, at_once: bool) -> bool {
-        let is_member =
-            |it: &Arc<Pool>| it.inlets.lock().member.as_ref().map(Address::id) == Some(receiver);
-        if let Some(pool) = self.all_pools().into_iter().find(is_member) {
-            pool.workers().into_iter().for_each(|worker| _ = self.remove(worker, at_once));
-            self.forget_pool(&pool);
-            return true;
-        }
-
         let remote = self.remotes.lock().iter().find(|it| it.address.id() == receiver).cloned();
         let Some(remote) = remote else {
             if at_once {
                 return self.end_subscription(receiver, Ended::Removed);
             }
             // A subscriber of this node that only leaves the group goes on with the other nodes.
-            let is_member = |it: &Arc<Local>| {
-                it.member.id() == receiver
-                    && (it.worker().is_some() || self.group.members().contains(&it.member))
-            };
+            let is_member =
+                |it: &Arc<Local>| it.member.id() == receiver && it.route.is_member(self);
             let local = self.local(receiver).filter(is_member);
             return local.inspect(|local| self.dismiss_local(local)).is_some();
         };
@@ -293,24 +277,15 @@ impl TopicState {
         let Some(index) = locals.iter().position(|local| local.has_id(receiver)) else {
             return false;
         };
-        // The worker of a node that leaves goes on until its pool has finished. It can still give a job back, or be
-        // dropped.
-        let goes_on = reason == Ended::Left && locals[index].worker().is_some();
+        // Such a subscriber can still give a message back, or be dropped.
+        let goes_on = reason == Ended::Left && locals[index].route.outlasts_leave();
         let local = if goes_on { locals[index].clone() } else { locals.remove(index) };
         drop(locals);
 
         local.enter(Phase::Ended(reason));
-        if let Some(worker) = local.worker() {
-            *local.listener.lock() = None;
-            if !goes_on {
-                self.change_workers(&worker.pool, || worker.end(reason));
-            }
-        } else if reason == Ended::Removed {
-            *local.listener.lock() = None;
-            self.group.expel(&local.member);
-            self.count_subscribers();
-        } else {
-            self.dismiss_local(&local);
+        *local.listener.lock() = None;
+        if !goes_on {
+            local.route.end(self, reason);
         }
         true
     }

@@ -1,4 +1,4 @@
-//! `Remote`: what a topic knows of a subscriber on another node.
+//! `Remote`: what a hub knows of a subscriber on another node.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
@@ -6,11 +6,11 @@ use std::sync::{Arc, OnceLock};
 use quinn::SendStream;
 use tokio::sync::{mpsc, oneshot};
 
+use super::Route;
 use super::presence::Listener;
 use crate::Address;
 use crate::engine::Backlog;
 use crate::node::peers::Peer;
-use crate::node::pool::WorkerHandle;
 use crate::node::reason::Ended;
 use crate::node::wire::{LinkEnd, Reader, Subscribe};
 use crate::sync::Mutex;
@@ -19,10 +19,9 @@ pub(crate) struct Remote {
     pub(crate) peer: Arc<Peer>,
     pub(crate) subscription: u64,
     pub(crate) link: u64,
-    /// The receiver that stands for it in the group. For a worker, it is only a name.
+    /// Names the subscriber in the group. It is a member there, unless the route has one for several subscribers.
     pub(crate) address: Address<()>,
-    /// Of a worker.
-    pub(crate) worker: Option<WorkerHandle>,
+    pub(crate) route: Box<dyn Route>,
     /// How its link has ended.
     pub(crate) end: OnceLock<LinkEnd>,
     /// None when it leaves the group.
@@ -53,7 +52,7 @@ impl Remote {
         peer: Arc<Peer>,
         request: &Subscribe,
         address: Address<()>,
-        worker: Option<WorkerHandle>,
+        route: Box<dyn Route>,
         listener: Listener,
     ) -> (Arc<Self>, Commands) {
         let (commands, receiver) = mpsc::unbounded_channel();
@@ -62,7 +61,7 @@ impl Remote {
             subscription: request.subscription,
             link: request.link,
             address,
-            worker,
+            route,
             end: OnceLock::new(),
             listener: Mutex::new(Some(listener)),
             commands,

@@ -1,13 +1,10 @@
 //! The receivers of what is undelivered. A report never waits for them, so a destructor can make one.
 
 use std::any::Any;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 
-use bytes::Bytes;
-
-use crate::node::link::record::Packer;
-use crate::sync::{Mutex, drop_catching};
+use crate::node::link::message::try_clone;
+use crate::sync::Mutex;
 use crate::{Address, Engine, Receiver, Sender, TrySendError};
 
 /// How many values a lane holds. Another lane follows a full one.
@@ -15,27 +12,15 @@ const LANE: usize = 1 << 12;
 /// A receiver with so many unread values gets no further report. It counts those as missed.
 const UNREAD_MAX: u64 = 1 << 20;
 
-/// Clones a value of the program's type. None if its `clone` panics.
-#[inline]
-pub(crate) fn try_clone<T: Clone>(value: &T) -> Option<T> {
-    catch_unwind(AssertUnwindSafe(|| value.clone())).ok()
-}
+/// [`Reports`] of any type.
+pub(crate) trait AnyReports: Any + Send + Sync {
+    fn has_receiver(&self) -> bool;
 
-/// Gives short `Bytes` memory of their own, for a store with a limit in bytes. They may hold a block of a [`Packer`].
-#[inline]
-pub(crate) fn unpacked<T: 'static>(mut value: T) -> T {
-    if let Some(bytes) = (&mut value as &mut dyn Any).downcast_mut::<Bytes>()
-        && bytes.len() <= Packer::PACKED_MAX
-    {
-        *bytes = Bytes::copy_from_slice(bytes);
-    }
-    value
-}
+    /// Keeps the receivers open until the last report.
+    fn reporter(&self) -> Reporter;
 
-/// Drops a value of the program's type. A panic of its destructor ends no task.
-#[inline]
-pub(crate) fn discard<T>(value: T) {
-    drop_catching(value, &mut None);
+    /// The receivers close after what they have, as soon as there is no [`Reporter`].
+    fn end(&self);
 }
 
 pub(crate) struct Reports<T: Send + 'static> {
@@ -46,7 +31,7 @@ pub(crate) struct Reports<T: Send + 'static> {
 
 type Readers<T> = Mutex<Vec<Reader<T>>>;
 
-/// Keeps the receivers open, also after the [end](Reports::end).
+/// Keeps the receivers open, also after the [end](AnyReports::end).
 pub(crate) struct Reporter {
     _readers: Option<Arc<dyn Send + Sync>>,
 }
@@ -61,15 +46,6 @@ impl<T: Clone + Send + 'static> Reports<T> {
         let own = Arc::<Readers<T>>::default();
         let readers = Arc::downgrade(&own);
         Self { own: Mutex::new(Some(Reporter { _readers: Some(own) })), readers }
-    }
-
-    pub(crate) fn reporter(&self) -> Reporter {
-        Reporter { _readers: self.readers.upgrade().map(|it| it as Arc<dyn Send + Sync>) }
-    }
-
-    pub(crate) fn has_receiver(&self) -> bool {
-        let is_read = |reader: &Reader<T>| !reader.address.has_left();
-        self.readers.upgrade().is_some_and(|readers| readers.lock().iter().any(is_read))
     }
 
     pub(crate) fn subscribe(&self, engine: &Engine, name: String) -> Receiver<T> {
@@ -94,9 +70,19 @@ impl<T: Clone + Send + 'static> Reports<T> {
         }
         last.send(&mut values.into_iter());
     }
+}
 
-    /// The receivers close after what they have, as soon as there is no [`Reporter`].
-    pub(crate) fn end(&self) {
+impl<T: Send + 'static> AnyReports for Reports<T> {
+    fn reporter(&self) -> Reporter {
+        Reporter { _readers: self.readers.upgrade().map(|it| it as Arc<dyn Send + Sync>) }
+    }
+
+    fn has_receiver(&self) -> bool {
+        let is_read = |reader: &Reader<T>| !reader.address.has_left();
+        self.readers.upgrade().is_some_and(|readers| readers.lock().iter().any(is_read))
+    }
+
+    fn end(&self) {
         self.own.lock().take();
     }
 }

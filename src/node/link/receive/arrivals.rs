@@ -8,21 +8,20 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::destination::Destination;
+use super::reception::{Closing, Reception};
 use crate::node::codec::Agreed;
 use crate::node::event::Event;
 use crate::node::link::record::{Incoming, Label, Note, Packer, Unreadable};
-use crate::node::link::subscription::{Followed, Handover, Outcomes, Records, Supplier, Supply};
+use crate::node::link::subscription::{Followed, Handover, Records, Supplier, Supply};
 use crate::node::loss::{Gap, Undeliverable};
-use crate::node::quic::Limits;
 use crate::node::reason::Refusal;
+use crate::node::wire::LinkEnd;
 use crate::{Seq, Ticket};
 
 /// After so many bytes, the publisher should hear what is handled: it keeps the messages until then.
 const MUCH: usize = 128 << 10;
 /// So many gaps apply backpressure until the subscriber has passed the first. A notice itself never waits.
 const GAPS_MAX: usize = 1024;
-/// The most that a publisher may state as its limit.
-const BACKLOG_MAX: u64 = 1 << 30;
 
 pub(super) struct Arrivals {
     to: Arc<Destination>,
@@ -31,8 +30,7 @@ pub(super) struct Arrivals {
     packer: Packer,
     format: Agreed,
     handover: Handover,
-    /// How many bytes the publisher sends before it waits for an acknowledgement.
-    backlog_max: usize,
+    reception: Box<dyn Reception>,
     /// The link has everything for it above this number.
     pub(super) joined_at: Seq,
     /// `incoming` may have a whole record.
@@ -49,23 +47,7 @@ pub(super) struct Arrivals {
     /// How many bytes have arrived since the link last looked what is handled.
     new_bytes: usize,
     has_rejected: bool,
-    /// The publisher waits for the acknowledgement of what has arrived.
-    is_awaited: bool,
-    /// The publisher waits to hear which jobs were withdrawn.
-    is_recalled: bool,
-    /// The publisher waits for the answer to this query.
-    query: Option<u64>,
     closing: Closing,
-}
-
-/// Whether the subscriber waits to hear that no further message comes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Closing {
-    No,
-    /// The present stream has yet to ask for that.
-    Unasked,
-    /// It has asked when so many messages had arrived.
-    AskedAt(u64),
 }
 
 #[derive(Clone)]
@@ -91,18 +73,14 @@ impl Arrivals {
         joined_at: Seq,
         (format, answers): (Agreed, Option<Agreed>),
     ) -> Self {
-        let outcomes = match answers {
-            Some(_) => Outcomes::of_server(&to.topic.core.engine, answers),
-            None => to.subscription.new_receipts(),
-        };
-        let is_worker = to.subscription.is_worker();
-        let label_max = if is_worker { Label::BYTES_MAX } else { 0 };
+        let (outcomes, reception) = to.recipient.open(&to, answers);
+        let label_max = if reception.has_labels() { Label::BYTES_MAX } else { 0 };
         let wire_max = format.wire_max.saturating_add(label_max);
         Self {
             incoming: Incoming::new(joined_at, wire_max),
             packer: Packer::default(),
-            handover: Handover::new(to.source.new_lane(), outcomes, is_worker),
-            backlog_max: to.topic.core.limits.unhandled_bytes.max(Limits::DEFAULT.unhandled_bytes),
+            handover: Handover::new(to.source.new_lane(), outcomes),
+            reception,
             to,
             from,
             format,
@@ -115,9 +93,6 @@ impl Arrivals {
             last: Seq::ZERO,
             new_bytes: 0,
             has_rejected: false,
-            is_awaited: false,
-            is_recalled: false,
-            query: None,
             closing: Closing::No,
         }
     }
@@ -127,9 +102,9 @@ impl Arrivals {
         self.incoming.received()
     }
 
-    /// Returns how many bytes the publisher can send ahead. None for a worker, whose lane takes all its jobs.
+    /// Returns how many bytes the publisher can send ahead. None if the lane takes all that it sends.
     pub(super) fn backlog_max(&self) -> Option<usize> {
-        (!self.to.subscription.is_worker()).then_some(self.backlog_max)
+        self.reception.backlog_max()
     }
 
     /// Goes on with another stream.
@@ -157,7 +132,7 @@ impl Arrivals {
         self.incoming.shrink();
         self.packer = Packer::default();
         self.handover.outcomes.shrink();
-        self.to.subscription.is_worker() || self.handover.renew_lane()
+        self.reception.shrink(&mut self.handover)
     }
 
     /// Hands the next run or gap to the subscriber. Waits while its lane is full, which blocks the publisher.
@@ -184,12 +159,12 @@ impl Arrivals {
             incoming: &mut self.incoming,
             packer: &mut self.packer,
             agreed: &self.format,
-            has_labels: self.to.subscription.is_worker(),
+            has_labels: self.reception.has_labels(),
             undecodable: None,
             unreadable: None,
         };
         let sent = self.handover.send_run(&self.from.peer.id, Supply::Link(&mut records)).await;
-        self.to.topic.count_received(sent.ok_or(Failure::Closed)?);
+        self.to.hub.count_received(sent.ok_or(Failure::Closed)?);
         self.missing = records.undecodable.map(|(seq, error)| Missing {
             seqs: seq..=seq,
             count: 1,
@@ -212,25 +187,11 @@ impl Arrivals {
                 });
             }
             Some(Note::Confirmed(number)) => self.handover.outcomes.confirm(number),
-            Some(Note::Abandoned(index)) => {
-                self.handover
-                    .outcomes
-                    .responder()
-                    .into_iter()
-                    .for_each(|responder| responder.abandon(index));
-            }
-            Some(Note::Full) => self.is_awaited = true,
-            Some(Note::Recall(number)) => {
-                self.handover.answer_recall(number);
-                self.is_recalled = true;
-            }
-            Some(Note::Query(number)) => self.query = Some(number),
-            Some(Note::Limit(bytes)) => self.backlog_max = bytes.min(BACKLOG_MAX) as usize,
             Some(Note::Complete) => {
                 self.closing = Closing::No;
                 *self.from.supplier.lock() = None;
             }
-            Some(Note::Other) => {}
+            Some(note) => self.reception.handle_note(&mut self.handover, note),
             None => _ = self.incoming.next_record()?,
         }
         Ok(())
@@ -258,24 +219,23 @@ impl Arrivals {
     fn record_gap(&mut self, seqs: RangeInclusive<Seq>, reason: &Undeliverable) {
         let Followed { peer, origin, .. } = &*self.from;
         origin.frontier.add_gap(seqs);
-        let Undeliverable::NotDecodable(error) = reason else {
-            return self.handover.add_gap(None);
-        };
-        self.handover.add_gap(Some(reason));
-        // A failed request is the asker's to deal with.
-        if !self.to.topic.is_service() {
-            self.to.subscription.note_loss();
-        }
-        if !std::mem::replace(&mut self.has_rejected, true) {
-            let topic = &self.to.topic;
-            let reason = Refusal::Undecodable { topic: topic.name.clone(), error: error.clone() };
-            topic.core.tell(&Event::Refused { address: peer.address, has_asked: true, reason });
+        // The publisher knows of each other reason.
+        let rejection = Some(reason).filter(|it| matches!(it, Undeliverable::NotDecodable(_)));
+        self.handover.outcomes.add_gap(&self.to.subscription, rejection);
+        self.reception.add_gap(&self.handover);
+
+        if let Undeliverable::NotDecodable(error) = reason
+            && !std::mem::replace(&mut self.has_rejected, true)
+        {
+            let hub = &self.to.hub;
+            let reason = Refusal::Undecodable { topic: hub.name.clone(), error: error.clone() };
+            hub.core.tell(&Event::Refused { address: peer.address, has_asked: true, reason });
         }
     }
 
     /// Delivers nothing more, and [places](Self::place) the rest without waiting for the subscriber.
     pub(super) async fn seal(&mut self) {
-        let engine = &self.to.topic.core.engine;
+        let engine = &self.to.hub.core.engine;
         if self.handover.has_run()
             && let Ok(fence) = engine.marker().fence(&[self.handover.sink.source()])
         {
@@ -294,18 +254,10 @@ impl Arrivals {
     /// Looks what the subscriber has handled. Returns the requests that tell the publisher.
     pub(super) fn take_news(&mut self) -> Vec<u8> {
         self.new_bytes = 0;
-        self.is_recalled = false;
-        self.handover.recall_if_dropped();
-
-        // Either of these can lead to `Closed`. So they are decided first, and follow all that was handled by then.
-        let activity = &self.to.subscription.activity;
-        let status = self.query.take().map(|query| self.handover.status(query, activity));
+        // This can lead to `Closed`. So it is decided first, and follows all that was handled by then.
         let close = self.ask_to_complete();
-
-        let mut news = self.handover.outcomes.take_news(&self.to.subscription.progress);
-        news.extend(self.handover.take_ready().into_iter().flat_map(Incoming::ready));
-        news.extend(status.into_iter().flat_map(|it| it.to_request()).chain(close));
-        self.is_awaited = self.is_awaited && self.is_open();
+        let mut news = self.reception.take_news(&mut self.handover, &self.to.subscription);
+        news.extend(close.into_iter().flat_map(Incoming::close));
         news
     }
 
@@ -320,24 +272,20 @@ impl Arrivals {
     /// Whether the link has yet to [ask](Self::ask_to_complete) for the end of the messages.
     pub(super) fn is_close_due(&self) -> bool {
         match self.closing {
-            Closing::No => false,
+            Closing::No | Closing::Asked => false,
             Closing::Unasked => true,
-            Closing::AskedAt(count) => count < self.received() && !self.to.subscription.is_worker(),
+            Closing::AskedAt(count) => count < self.received(),
         }
     }
 
-    /// Returns the request of a subscriber that waits for the end of its messages, if that is due.
-    ///
-    /// A worker asks once. A plain subscriber asks each time that it has read all that has arrived, and wants more.
-    /// That lets the publisher send another `unhandled_max`.
-    fn ask_to_complete(&mut self) -> Vec<u8> {
-        let is_worker = self.to.subscription.is_worker();
-        let activity = &self.to.subscription.activity;
-        if self.is_close_due() && (is_worker || self.handover.has_asked_again(activity)) {
-            self.closing = Closing::AskedAt(self.received());
-            return Incoming::close(if is_worker { 0 } else { self.received() });
+    /// Returns the count with which the link asks for the end of the messages, if that is due.
+    fn ask_to_complete(&mut self) -> Option<u64> {
+        if !self.is_close_due() {
+            return None;
         }
-        Vec::new()
+        let (activity, received) = (&self.to.subscription.activity, self.received());
+        self.closing = self.reception.ask_to_complete(&mut self.handover, activity, received)?;
+        Some(if let Closing::AskedAt(read) = self.closing { read } else { 0 })
     }
 
     /// Waits until there may be [news](Self::take_news) of the messages that are placed by now. Progress is
@@ -346,33 +294,28 @@ impl Arrivals {
         self.handover.outcomes.news(&self.to.subscription.progress, count)
     }
 
-    /// After how many handled messages the publisher has to hear at once. Otherwise a worker would run out of jobs,
-    /// or a subscriber count as slow.
+    /// Returns after how many handled messages the publisher has to hear at once.
     pub(super) fn urgent_count(&self) -> Option<u64> {
-        let half =
-            self.to.subscription.plan.pool.as_ref().map(|pool| pool.prefetch.div_ceil(2) as u64);
-        half.or_else(|| self.is_awaited.then_some(u64::MAX))
+        self.reception.urgent_count()
     }
 
-    /// Whether the present stream has yet to acknowledge a message.
+    /// Whether the present stream has yet to tell the publisher something.
     pub(super) fn is_open(&self) -> bool {
-        self.handover.is_open()
+        self.reception.is_open(&self.handover)
     }
 
-    /// Whether the publisher should hear the news now: after a recall or a query, or because much has arrived.
+    /// Whether the publisher lacks an outcome, now that the link has this end.
+    pub(super) fn is_loss(&self, end: LinkEnd) -> bool {
+        self.is_open() && !self.reception.is_settled_by(end)
+    }
+
+    /// Whether the publisher should hear the news now: it waits for them, or much has arrived.
     pub(super) fn is_news_due(&self) -> bool {
-        self.is_recalled || self.query.is_some() || self.new_bytes >= MUCH
+        self.reception.is_news_due() || self.new_bytes >= MUCH
     }
 
-    /// Gives the jobs that a worker has not begun back to the publisher, with the next news.
-    pub(super) fn give_back_unbegun(&mut self) {
-        self.handover.recall();
-    }
-
-    /// The link has ended, and other workers get its unfinished jobs. So this one must begin none of them.
-    pub(super) fn withdraw_unbegun(&self) {
-        if self.to.subscription.is_worker() {
-            self.handover.sink.recall();
-        }
+    /// Withdraws the messages that can go to another subscriber. The next news tell the publisher which.
+    pub(super) fn recall(&mut self) {
+        self.reception.recall(&mut self.handover);
     }
 }

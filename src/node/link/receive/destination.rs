@@ -2,19 +2,40 @@
 
 use std::sync::Arc;
 
+use super::reception::Reception;
 use crate::node::codec::Agreed;
 use crate::node::identity::NodeId;
-use crate::node::link::hub::TopicState;
-use crate::node::link::subscription::{Followed, History, Sink, Start, Subscription};
+use crate::node::link::hub::{Hub, other_codec};
+use crate::node::link::subscription::{Followed, History, Outcomes, Sink, Start, Subscription};
 use crate::node::loss::{Gap, Undeliverable};
-use crate::node::reason::Refusal;
+use crate::node::reason::{Ended, Refusal};
 use crate::node::wire::{PublisherTerms, Subscribe};
 use crate::{Address, Ticket};
 
+/// What the links of one subscription need to know of its subscriber.
+pub(crate) trait Recipient: Send + Sync {
+    /// Opens this end of a new link, which may carry `answers` back.
+    fn open(
+        &self,
+        to: &Destination,
+        answers: Option<Agreed>,
+    ) -> (Box<dyn Outcomes>, Box<dyn Reception>);
+
+    /// Returns how many messages the subscriber lacks, if that is known. The publisher has ended the link with a count
+    /// of `messages`.
+    fn count_lacking(&self, reason: Ended, messages: u64, received: u64) -> Option<u64>;
+
+    /// Whether the subscriber gets a notice in the place of missing messages.
+    fn takes_gaps(&self) -> bool {
+        true
+    }
+}
+
 /// Where the messages of other nodes go.
 pub(crate) struct Destination {
-    pub(crate) topic: Arc<TopicState>,
+    pub(crate) hub: Arc<Hub>,
     pub(crate) subscription: Arc<Subscription>,
+    pub(crate) recipient: Box<dyn Recipient>,
     pub(crate) address: Address<()>,
     /// Keeps the receiver open between two links, and for the gap after the last one.
     pub(crate) source: Box<dyn Sink>,
@@ -26,43 +47,37 @@ impl Destination {
     /// Returns the request for a link that has `received` so many messages. A new link begins at `start`, or with the
     /// next message.
     pub(super) fn request(&self, link: u64, received: u64, start: Option<Start>) -> Subscribe {
-        let (settings, plan) = (&self.topic.settings, &self.subscription.plan);
+        let (terms, plan) = (&self.hub.terms, &self.subscription.plan);
         Subscribe {
-            topic: self.topic.name.clone(),
-            schema: settings.schema.clone(),
+            topic: self.hub.name.clone(),
+            schema: terms.schema.clone(),
             subscription: self.subscription.id,
             link,
             received,
-            message_max: settings.message_max as u64,
-            offer: settings.encoding.offer(),
+            message_max: terms.message_max as u64,
+            offer: terms.encoding.offer(),
             id: plan.id.clone(),
             pool: plan.pool.clone(),
             after: start.map(|start| start.after),
-            answers: self.topic.answer_terms(),
+            answers: terms.answer_terms(),
         }
     }
 
-    /// Finds the format of a publisher's messages, and that for the answers of a server.
+    /// Finds the format of a publisher's messages, and that of the answers.
     pub(super) fn agree(
         &self,
         terms: &PublisherTerms,
     ) -> Result<(Agreed, Option<Agreed>), Refusal> {
-        let encoding = &self.topic.settings.encoding;
-        let format = encoding.agree(&terms.offer, self.topic.settings.message_max);
+        let Hub { name, terms: ours, .. } = &*self.hub;
+        let format = ours.encoding.agree(&terms.offer, ours.message_max);
         let format =
-            format.ok_or_else(|| self.topic.other_codec(&terms.offer, &encoding.offer()))?;
-        match &terms.answers {
-            Some(answers) => Ok((format, Some(self.topic.agree_on_answers(answers)?))),
-            None if self.topic.is_service() => {
-                Err(Refusal::Service { topic: self.topic.name.clone() })
-            }
-            None => Ok((format, None)),
-        }
+            format.ok_or_else(|| other_codec(name, &terms.offer, &ours.encoding.offer()))?;
+        Ok((format, ours.agree_on_answers(name, terms.answers.as_ref())?))
     }
 
-    /// Sends a gap to the subscriber. None if its receiver has gone. A server is told nothing: the asker is.
+    /// Sends a gap to the subscriber. None if its receiver has gone, or takes no gaps.
     pub(super) fn tell(&self, gap: Gap) -> Option<Ticket> {
-        if self.topic.is_service() { None } else { self.topic.tell_gap(&self.address, gap) }
+        if self.recipient.takes_gaps() { self.hub.tell_gap(&self.address, gap) } else { None }
     }
 
     /// Tells the subscriber of its starting numbers whose runs are over, before the first message of the later `run`.

@@ -1,4 +1,4 @@
-//! The subscriber's side of the links: a subscription of this node asks every other node for the messages of its topic.
+//! The subscriber's end of the links: a subscription of this node asks every other node for the messages of its topic.
 //!
 //! ```text
 //!   stream ──▶ Arrivals ──messages, gaps──▶ the subscriber's Receiver
@@ -7,14 +7,20 @@
 //! ```
 //!
 //! One task for each peer owns the link over all connections. If the publisher gives the link up, the task tells the
-//! subscriber of the gap, and begins another link. `destination` is where the messages go, `arrivals` hands them
-//! over, and `stream` serves one stream.
+//! subscriber of the gap, and begins another link.
+//!
+//! `subscribe` adds a subscription to its hub. `destination` is where the messages go, and `reception` what only that
+//! subscriber knows of a link. `arrivals` hands the messages over, and `stream` serves one stream.
 
 mod arrivals;
 mod destination;
+mod reception;
 mod stream;
+mod subscribe;
 
-pub(crate) use destination::Destination;
+pub(crate) use destination::{Destination, Recipient};
+pub(crate) use reception::{Closing, Reception};
+pub(crate) use subscribe::NewLocal;
 
 use std::future::pending;
 use std::pin::pin;
@@ -46,10 +52,10 @@ const PAUSE: Duration = Duration::from_millis(50);
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
 
 /// Subscribes at another node, unless a task does so.
-pub(crate) fn follow(to: &Arc<Destination>, peer: &Arc<Peer>, newcomer: Newcomer) {
+pub(super) fn follow(to: &Arc<Destination>, peer: &Arc<Peer>, newcomer: Newcomer) {
     let phase = to.subscription.watch_phase();
     let Some(from) = to.subscription.follow(peer) else { return };
-    let (core, to) = (to.topic.core.clone(), to.clone());
+    let (core, to) = (to.hub.core.clone(), to.clone());
     // The clocks of two machines can differ, so the times alone do not decide.
     let is_older = newcomer == Newcomer::Peer && to.began < peer.id.life;
     core.tasks.spawn_link(async move {
@@ -92,12 +98,12 @@ impl Subscribing<'_> {
         self.from.origin.frontier.set_standing(Standing::Asking);
         self.to.tell_of_earlier_runs(&self.from.peer.id).await;
         let Some(reason) = self.follow_links().await else { return };
-        let Destination { topic, subscription, address, .. } = &*self.to;
+        let Destination { hub, subscription, address, .. } = &*self.to;
         let node = self.from.peer.id.clone();
         let was_open = subscription.is_open();
         match reason {
             Ended::Left => subscription.forget(&node),
-            Ended::Removed => _ = topic.end_subscription(address.id(), reason),
+            Ended::Removed => _ = hub.end_subscription(address.id(), reason),
             _ => {}
         }
         if was_open {
@@ -106,8 +112,8 @@ impl Subscribing<'_> {
     }
 
     fn tell_lost(&self, reason: Ended) {
-        let (node, topic) = (self.from.peer.id.clone(), &self.to.topic);
-        topic.core.tell(&Event::Lost { node, topic: topic.name.clone(), reason });
+        let (node, hub) = (self.from.peer.id.clone(), &self.to.hub);
+        hub.core.tell(&Event::Lost { node, topic: hub.name.clone(), reason });
     }
 
     /// Receives over one link after the other. Returns the reason if the other node has ended that.
@@ -186,7 +192,7 @@ impl Subscribing<'_> {
 
     fn tell_refusal(&self, reason: Refusal) {
         let address = self.from.peer.address;
-        self.to.topic.core.tell(&Event::Refused { address, has_asked: true, reason });
+        self.to.hub.core.tell(&Event::Refused { address, has_asked: true, reason });
     }
 
     /// Asks for the messages, and receives them until the stream or the link ends.
@@ -229,7 +235,7 @@ impl Subscribing<'_> {
         self.is_asking = true;
         let mut stream = Stream {
             send,
-            recv: self.to.topic.core.reader(recv, connection),
+            recv: self.to.hub.core.reader(recv, connection),
             connection: connection.clone(),
         };
         let (joined_at, terms) = self.read_answer(&mut stream).await?;
@@ -323,21 +329,21 @@ impl Subscribing<'_> {
     }
 
     /// Ends the link, and tells the subscriber what it has not brought.
-    async fn end_link(&mut self, LinkEnd { reason, messages }: LinkEnd) {
+    async fn end_link(&mut self, end: LinkEnd) {
+        let LinkEnd { reason, messages } = end;
         let mut received = 0;
         if let Some(link) = &mut self.link {
             link.seal().await;
             link.take_news();
-            // A worker's link ends as soon as its jobs are finished.
-            if link.is_open() && !(self.to.subscription.is_worker() && messages == Some(0)) {
+            if link.is_loss(end) {
                 self.to.subscription.note_loss();
             }
             received = link.received();
 
-            // A publisher that has gone repeats no job, so the worker runs those that it has.
+            // A publisher that has gone gives its messages to no other subscriber, so this one keeps what it has.
             let has_publisher = reason != Ended::Left && !self.from.peer.is_over();
             if has_publisher || matches!(*self.phase.borrow(), Phase::Ended(_)) {
-                link.withdraw_unbegun();
+                link.recall();
             }
             if self.to.subscription.plan.has_start() {
                 let after = self.from.origin.frontier.remote();
@@ -353,10 +359,7 @@ impl Subscribing<'_> {
             _ if !self.history.has_begun => Some(0),
             // The publisher goes on without the subscriber, so the gap grows.
             (Ended::Down | Ended::Undecodable | Ended::Cut, _) => None,
-            // The count is that of the unfinished jobs. Other workers get those, unless the publisher has left.
-            (Ended::Left, Some(1..)) if self.to.subscription.is_worker() => None,
-            (_, Some(_)) if self.to.subscription.is_worker() => Some(0),
-            (_, Some(messages)) => Some(messages.saturating_sub(received)),
+            (_, Some(messages)) => self.to.recipient.count_lacking(reason, messages, received),
             // The count was lost with the connection.
             (_, None) if had_link => None,
             // No link has brought the messages after the starting number.

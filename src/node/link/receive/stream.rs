@@ -225,7 +225,7 @@ impl Stream {
     /// Tells the publisher how far the subscriber has come, and waits until it has ended the link.
     async fn finish(&mut self, link: &mut Arrivals, request: &[u8]) -> Option<LinkEnd> {
         self.recv.read_ahead_during(Box::pin(link.seal())).await;
-        link.give_back_unbegun();
+        link.recall();
         // If this half has broken, the other one tells why.
         self.write([&link.take_news(), request].concat()).await;
         self.send.finish().ok();

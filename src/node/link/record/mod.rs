@@ -1,5 +1,4 @@
-//! A link: the messages of one publisher's node for one subscription, exactly once and in order, over any number of
-//! connections.
+//! The bytes of a link: records from the publisher, and requests from the subscriber.
 //!
 //! Both halves, `outgoing` and `incoming`, are state machines without I/O. They turn messages into bytes of a stream
 //! and back, and know what to send again when another stream takes over.

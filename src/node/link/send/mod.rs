@@ -1,7 +1,6 @@
-//! The publisher's side of a link: takes messages out of the topic's group, and sends them to a subscriber of another
-//! node.
+//! The publisher's end of a link: sends the messages of a [`Source`] to a subscriber on another node.
 //!
-//! One task owns a link over all connections. It takes what its receiver has, up to some 32 KiB, and writes that as one
+//! One task owns a link over all connections. It takes what its source has, up to some 32 KiB, and writes that as one
 //! chunk; meanwhile the next batch gathers. What the subscriber has not handled is kept, and sent again over the next
 //! connection.
 //!
@@ -9,18 +8,12 @@
 //! what was sent to it. *At once*, if the subscriber or its node is gone, or it was removed: what it has not handled is
 //! undelivered.
 //!
-//! | file | content |
-//! |---|---|
-//! | `copies`, `account` | the account of a plain subscriber, which owns its messages |
-//! | `feeder` | how jobs get into a pool |
-//! | `in_flight` | the jobs of one worker, and its place in the pool |
-//! | `worker_link`, `local_worker` | the account of a worker on another node; the task for one on this node |
-//! | `forward` | the task for a plain subscriber on this node that needs one |
-//! | `typed` | makes accounts and jobs for the parts that know no type of messages |
+//! The task takes its messages from a `source`. `accept` begins a link.
 
 mod accept;
 mod source;
 
+pub(crate) use accept::{Admission, Admitted, Applicant, Opened};
 pub(crate) use source::{Halt, Source, Taking};
 
 use std::future::poll_fn;
@@ -33,7 +26,7 @@ use bytes::Bytes;
 use quinn::SendStream;
 use tokio::time::timeout;
 
-use super::hub::{Command, Commands, Remote, TopicState};
+use super::hub::{Command, Commands, Hub, Remote};
 use super::record::Request;
 use crate::node::core::GOODBYE;
 use crate::node::peers::Place;
@@ -45,17 +38,9 @@ use crate::node::wire::{Question, Reader, StreamEnd, ask_for_subscription, skip_
 /// How long a subscriber may be without a stream while its node is connected.
 const DETACHED_MAX: Duration = Duration::from_secs(10);
 
-/// What a link begins with, beside its account.
-pub(crate) struct Beginning {
-    pub(crate) remote: Arc<Remote>,
-    pub(crate) commands: Commands,
-    pub(crate) place: Place,
-    pub(crate) answer: Bytes,
-}
-
 /// Serves one subscriber, until the link ends.
-pub(crate) struct Publishing {
-    topic: Arc<TopicState>,
+struct Publishing {
+    hub: Arc<Hub>,
     remote: Arc<Remote>,
     /// Dropped before `commands`, so that a flush in there ends after the report.
     account: Box<dyn Source>,
@@ -96,30 +81,30 @@ enum Step {
 }
 
 impl Publishing {
-    pub(crate) fn new(
-        topic: Arc<TopicState>,
+    fn new(
+        hub: Arc<Hub>,
+        (remote, commands): (Arc<Remote>, Commands),
         account: Box<dyn Source>,
-        beginning: Beginning,
+        place: Place,
+        answer: Bytes,
     ) -> Self {
-        let Beginning { remote, commands, place, answer } = beginning;
-        let subscribers_reason = Ended::Dropped;
         remote.peer.begin_link();
         Self {
-            topic,
+            hub,
             remote,
             account,
             answer,
             commands,
             has_command: Readiness::new(),
             stopping: None,
-            subscribers_reason,
+            subscribers_reason: Ended::Dropped,
             is_confirmed: false,
             place,
         }
     }
 
     /// In a box, since the task would otherwise have space for this struct three times.
-    pub(crate) async fn run(mut self: Box<Self>) {
+    async fn run(mut self: Box<Self>) {
         let peer = self.remote.peer.clone();
         let over = pin!(peer.over());
         let mut over = pin!(when_woken(over));
@@ -172,7 +157,7 @@ impl Publishing {
             writing[0] = self.account.next_write().unwrap_or_default();
         }
         let (can_take, is_writing) = (self.account.can_take(), !writing[0].is_empty());
-        let watch_absence = || Box::pin(gone(self.topic.name.clone(), self.remote.clone())) as _;
+        let watch_absence = || Box::pin(gone(self.hub.name.clone(), self.remote.clone())) as _;
         let command = poll_fn(|cx| self.has_command.poll(cx, |cx| self.commands.poll_recv(cx)));
         tokio::select! {
             biased;
@@ -210,7 +195,7 @@ impl Publishing {
     fn stop(&mut self, reason: Ended) {
         if self.stopping.is_none() {
             self.stopping = Some(reason);
-            self.topic.dismiss(&self.remote);
+            self.hub.dismiss(&self.remote);
         }
     }
 
@@ -237,10 +222,8 @@ impl Publishing {
     }
 
     async fn end(self: Box<Self>, reason: Ended, streams: Streams) {
-        // The account can take back only the broadcasts that have their numbers.
-        if self.remote.worker.is_none() {
-            self.topic.dismiss(&self.remote);
-            timeout(GOODBYE, self.topic.group.dismissed(&self.remote.address)).await.ok();
+        if let Some(settled) = self.account.before_close() {
+            timeout(GOODBYE, settled).await.ok();
         }
 
         let Self { remote, account, commands, place, is_confirmed, .. } = *self;

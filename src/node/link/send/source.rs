@@ -1,4 +1,4 @@
-//! `Source`: what the task of a link needs of its account, whether the subscriber is a plain one or a worker.
+//! `Source`: what the task of a link needs of its account, which owns the messages for one subscriber.
 
 use bytes::Bytes;
 use smallbox::space::S64;
@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use crate::engine::Backlog;
 use crate::node::link::record::{Malformed, Request};
 use crate::node::reason::Ended;
-use crate::node::tasks::InlineFuture;
+use crate::node::tasks::{BoxFuture, InlineFuture};
 
 /// Why an account takes nothing more.
 pub(crate) enum Halt {
@@ -40,8 +40,8 @@ pub(crate) trait Source: Send + 'static {
     /// Handles what the subscriber says. Returns its requests.
     fn handle_data(&mut self, data: &[u8]) -> Result<Vec<Request>, Malformed>;
 
-    /// Drops `done` when these messages are handled or reported, and those before them. A worker's pool does that
-    /// itself.
+    /// Drops `done` when these messages are handled or reported, and those before them. By default, a flush does not
+    /// wait for the link.
     fn add_flush(&mut self, _: Backlog, _done: oneshot::Sender<()>) {}
 
     /// Publishes what has changed. Called after each step.
@@ -49,6 +49,11 @@ pub(crate) trait Source: Send + 'static {
 
     /// Whether the subscriber has handled everything that was sent to it by now.
     fn is_empty(&self) -> bool;
+
+    /// Returns what the task has to await before the close, if there is anything.
+    fn before_close(&self) -> Option<BoxFuture<'_, ()>> {
+        None
+    }
 
     /// Drops the account, for this reason.
     fn close(self: Box<Self>, reason: Ended);

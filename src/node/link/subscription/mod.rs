@@ -4,9 +4,9 @@
 //! |---|---|
 //! | `plan` | what the subscriber has chosen |
 //! | `frontier` | how far it has come with the messages of one node |
-//! | `receipts`, `responder`, `outcomes` | what it has handled; what a server has answered; either of the two |
+//! | `outcomes`, `receipts` | what the publisher has to be told of the messages of one link |
 //! | `received` | the forms in which it gets a message |
-//! | `sink`, `handover` | a lane to it; runs, recalls and queries on that lane |
+//! | `sink`, `handover` | a lane to it; the runs on that lane |
 //! | `suppliers` | the tasks that may still bring messages |
 
 mod frontier;
@@ -23,6 +23,7 @@ pub(crate) use frontier::Standing;
 pub(crate) use handover::Handover;
 pub(crate) use outcomes::Outcomes;
 pub(crate) use plan::{Plan, Start, share};
+pub(crate) use receipts::Verdict;
 pub(crate) use received::Wrap;
 pub use received::{Delivery, Received};
 pub(crate) use sink::{Records, Sink, Supply, sink};
@@ -34,7 +35,7 @@ use std::sync::{Arc, LazyLock, Weak};
 
 use tokio::sync::{Notify, watch};
 
-use crate::engine::{Activity, Outcome};
+use crate::engine::Activity;
 use crate::node::identity::NodeId;
 use crate::node::loss::{Gap, Undeliverable};
 use crate::node::peers::Peer;
@@ -42,7 +43,7 @@ use crate::node::reason::Ended;
 use crate::sync::Mutex;
 use crate::{Progress, Receiver, Seq};
 use frontier::Frontier;
-use receipts::{SharedReceipts, Unclaimed, Verdict};
+use receipts::{SharedReceipts, Unclaimed};
 use suppliers::Suppliers;
 
 pub(crate) struct Subscription {
@@ -50,7 +51,7 @@ pub(crate) struct Subscription {
     pub(crate) id: u64,
     pub(crate) plan: Plan,
     pub(crate) progress: Progress,
-    /// What a worker does. Any other subscriber reports only its empty looks.
+    /// Counts the receiver's empty looks, and the messages that it has begun if those can be recalled.
     pub(crate) activity: Arc<Activity>,
     /// Has the gaps among the messages of this node. Most subscriptions never have one.
     pub(crate) own: LazyLock<Frontier>,
@@ -132,48 +133,19 @@ pub(crate) struct Followed {
 }
 
 impl Subscription {
-    /// `report` tells the publishers of this node that the subscriber has refused one of their messages.
-    pub(crate) fn of<U: Send + 'static>(
-        id: u64,
+    /// Creates the subscription of a receiver. The caller has to pass the receiver's [outcomes](Self::add_outcome) on.
+    pub(crate) fn new<U: Send + 'static>(
         plan: Plan,
+        id: u64,
         receiver: &mut Receiver<U>,
-        report: impl Fn() + Clone + Send + Sync + 'static,
     ) -> Arc<Self> {
-        let subscription = Self::new(id, plan, receiver.internal_progress());
-        let observer = subscription.clone();
-        receiver.observe_outcomes(move |seq, outcome| {
-            let verdict = match (outcome, observer.is_worker()) {
-                (Outcome::Running, true) => Verdict::Running,
-                (Outcome::Running, false) => return,
-                (Outcome::Handled, _) => Verdict::Finished,
-                (Outcome::GivenUp | Outcome::Refused, _) => Verdict::SetAside,
-                // The worker's other threads can take the repeat.
-                (Outcome::Abandoned, true) => {
-                    observer.note_loss();
-                    Verdict::GivenBack
-                }
-                (Outcome::Abandoned, false) => Verdict::Abandoned,
-                (Outcome::Recalled, _) => Verdict::PassedOver,
-            };
-            observer.add_outcome(seq, verdict);
-            // A worker gets the jobs of this node over a link, too.
-            if outcome == Outcome::Refused && !observer.is_worker() {
-                observer.report_unless_remote(seq, Box::new(report.clone()));
-            }
-        });
-        receiver.report_to(subscription.activity.clone());
-        if subscription.is_worker() {
-            receiver.allow_recalls();
-        }
-        subscription
-    }
-
-    fn new(id: u64, plan: Plan, progress: Progress) -> Arc<Self> {
+        let (progress, activity) = (receiver.internal_progress(), Arc::<Activity>::default());
+        receiver.report_to(activity.clone());
         Arc::new(Self {
             id,
             plan,
             progress,
-            activity: Arc::default(),
+            activity,
             own: LazyLock::default(),
             phase: watch::Sender::new(Phase::Open),
             suppliers: Arc::default(),
@@ -182,10 +154,6 @@ impl Subscription {
             observers: Mutex::default(),
             has_lost: AtomicBool::new(false),
         })
-    }
-
-    pub(crate) fn is_worker(&self) -> bool {
-        self.plan.pool.is_some()
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -296,15 +264,17 @@ impl Subscription {
     }
 
     /// Creates the receipts of a link. They get the outcomes of single messages.
-    pub(crate) fn new_receipts(&self) -> Outcomes {
-        let receipts = Arc::new(SharedReceipts::new(self.plan.pool.as_ref().map(|it| it.prefetch)));
+    ///
+    /// With a `window`, the publisher has at most so many unfinished messages on the link.
+    pub(crate) fn new_receipts(&self, window: Option<usize>) -> Box<dyn Outcomes> {
+        let receipts = Arc::new(SharedReceipts::new(window));
         let mut observers = self.observers.lock();
         observers.retain(|observer| observer.strong_count() > 0);
         observers.push(Arc::downgrade(&receipts));
-        Outcomes::Receipts(receipts)
+        Box::new(receipts)
     }
 
-    /// A worker gives a job back to its publisher. False if this is no worker, or it does not run that job.
+    /// Gives a message back to its publisher. False unless the subscriber is known to have begun it, and not finished.
     pub(crate) fn give_back(&self, seq: Seq) -> bool {
         let awaits = |link: Arc<SharedReceipts>| link.receipts.lock().awaits_verdict(seq);
         let is_open = seq <= self.activity.last_begun()
@@ -318,7 +288,7 @@ impl Subscription {
     }
 
     /// Calls `report` unless the message has come over a link.
-    fn report_unless_remote(&self, seq: Seq, report: Box<dyn FnOnce() + Send>) {
+    pub(crate) fn report_unless_remote(&self, seq: Seq, report: Box<dyn FnOnce() + Send>) {
         let message = Arc::new(Unclaimed { seq, report: Mutex::new(Some(report)) });
         for link in self.observers.lock().iter().filter_map(Weak::upgrade) {
             link.receipts.lock().claim(&message);
@@ -326,7 +296,7 @@ impl Subscription {
     }
 
     /// Passes the outcome of a message to the link over which it came.
-    fn add_outcome(&self, seq: Seq, outcome: Verdict) {
+    pub(crate) fn add_outcome(&self, seq: Seq, outcome: Verdict) {
         if matches!(outcome, Verdict::SetAside | Verdict::Abandoned) {
             self.note_loss();
         }

@@ -1,102 +1,48 @@
 //! `Outcomes`: what has become of the messages that one node has given to a subscriber.
 
+use std::any::Any;
 use std::future::pending;
 use std::sync::Arc;
 
-use super::receipts::SharedReceipts;
-use crate::node::codec::Agreed;
+use tokio::sync::Notify;
+
+use super::Subscription;
 use crate::node::loss::Undeliverable;
-use crate::node::pool::Responder;
-use crate::{Engine, Progress, Seq};
+use crate::{Progress, Seq};
 
-pub(crate) enum Outcomes {
-    /// A message is finished when the subscriber has handled it.
-    Receipts(Arc<SharedReceipts>),
-    /// A request is finished by its reply.
-    Responder(Box<Responder>),
-}
-
-impl Outcomes {
-    pub(crate) fn of_server(engine: &Engine, encoder: Option<Agreed>) -> Self {
-        Self::Responder(Box::new(Responder::new(engine.clone(), encoder)))
-    }
-
-    pub(crate) fn responder(&mut self) -> Option<&mut Responder> {
-        if let Self::Responder(responder) = self { Some(responder) } else { None }
-    }
-
+pub(crate) trait Outcomes: Any + Send + Sync {
     /// A run is about to be sent to the subscriber.
-    pub(crate) fn begin_run(&self) {
-        if let Self::Receipts(shared) = self {
-            shared.receipts.lock().begin_run();
-        }
-    }
+    fn begin_run(&self) {}
 
     /// The run has so many messages, and ends with this number.
-    pub(crate) fn end_run(&self, len: u64, last: Seq) {
-        if let Self::Receipts(shared) = self {
-            shared.receipts.lock().end_run(len, last);
-        }
-    }
+    fn end_run(&self, _len: u64, _last: Seq) {}
 
     /// The next message does not reach the subscriber. The publisher is told the `rejection`, if there is one.
-    pub(crate) fn add_gap(&mut self, rejection: Option<&Undeliverable>) {
-        match self {
-            Self::Receipts(shared) => shared.receipts.lock().add_gap(rejection),
-            Self::Responder(responder) => {
-                responder.refuse(rejection.cloned().unwrap_or(Undeliverable::Skipped));
-            }
-        }
-    }
+    fn add_gap(&mut self, subscription: &Subscription, rejection: Option<&Undeliverable>);
 
-    /// The worker will not begin the message with this index.
-    pub(crate) fn add_recalled(&mut self, index: u64) {
-        match self {
-            Self::Receipts(shared) => shared.receipts.lock().add_recalled(index),
-            Self::Responder(responder) => responder.add_recalled(index),
-        }
-    }
+    /// The subscriber will not begin the message with this index.
+    fn add_recalled(&mut self, index: u64);
 
     /// Follows a [confirmation](crate::node::link::record::Note::Confirmed) of the publisher.
-    pub(crate) fn confirm(&mut self, number: u64) {
-        match self {
-            Self::Receipts(shared) => shared.receipts.lock().confirm(number),
-            Self::Responder(responder) => responder.confirm(number),
-        }
-    }
+    fn confirm(&mut self, number: u64);
 
     /// Frees the memory that only a busy link needs.
-    pub(crate) fn shrink(&self) {
-        if let Self::Receipts(shared) = self {
-            shared.receipts.lock().shrink();
-        }
-    }
+    fn shrink(&self) {}
 
-    /// Another stream takes over.
-    pub(crate) fn resume(&mut self) {
-        match self {
-            Self::Receipts(shared) => shared.receipts.lock().resume(),
-            Self::Responder(responder) => responder.resume(),
-        }
-    }
+    /// Another stream takes over. What the last one has carried may be lost.
+    fn resume(&mut self);
 
     /// Whether the present stream has yet to tell the outcome of a message.
-    pub(crate) fn is_open(&self) -> bool {
-        match self {
-            Self::Receipts(shared) => shared.receipts.lock().is_open(),
-            Self::Responder(responder) => responder.is_open(),
-        }
-    }
+    fn is_open(&self) -> bool;
 
     /// Returns the requests that tell the publisher what is new.
-    pub(crate) fn take_news(&mut self, progress: &Progress) -> Vec<u8> {
-        let progress = progress.handled();
-        match self {
-            Self::Receipts(shared) => shared.receipts.lock().take_news(progress),
-            Self::Responder(responder) => responder.take_news(),
-        }
-    }
+    fn take_news(&mut self, progress: &Progress) -> Vec<u8>;
 
+    /// Returns the number at which the subscriber's progress is news, if any, and what notifies of other news.
+    fn next_news(&self, count: u64) -> (Option<Seq>, Arc<Notify>);
+}
+
+impl dyn Outcomes {
     /// Waits until there may be [news](Self::take_news) of the messages that have their numbers by now.
     /// Progress is news when it has passed `count` of them, or all.
     pub(crate) fn news(
@@ -104,16 +50,7 @@ impl Outcomes {
         progress: &Progress,
         count: u64,
     ) -> impl Future<Output = ()> + Send + use<> {
-        let (first, changed) = match self {
-            Self::Receipts(shared) => {
-                let first = shared.receipts.lock().last_of_unhandled(count).unwrap_or_default();
-                (Some(first), shared.changed.clone())
-            }
-            Self::Responder(responder) => {
-                let first = responder.has_news().then_some(Seq::ZERO);
-                (first, responder.signal.changed.clone())
-            }
-        };
+        let (first, changed) = self.next_news(count);
         let progress = progress.clone();
         async move {
             tokio::select! {

@@ -9,30 +9,87 @@ use std::sync::Arc;
 
 use tokio::sync::Notify;
 
-use crate::Seq;
+use super::Subscription;
+use super::outcomes::Outcomes;
+use crate::engine::Outcome;
 use crate::node::link::record::Incoming;
 use crate::node::loss::{Undeliverable, recall_cause};
 use crate::node::reason::Ended;
 use crate::sync::Mutex;
+use crate::{Progress, Seq};
 
-/// The receipts of a link, to which the subscriber's workers add.
+/// The receipts of a link, to which the subscriber's threads add.
 pub(crate) struct SharedReceipts {
     pub(super) receipts: Mutex<Receipts>,
     pub(super) changed: Arc<Notify>,
 }
 
 impl SharedReceipts {
-    pub(super) fn new(prefetch: Option<usize>) -> Self {
+    pub(super) fn new(window: Option<usize>) -> Self {
         Self {
-            receipts: Mutex::new(Receipts { prefetch, ..Receipts::default() }),
+            receipts: Mutex::new(Receipts { window, ..Receipts::default() }),
             changed: Arc::default(),
         }
     }
 }
 
+impl Outcomes for Arc<SharedReceipts> {
+    fn begin_run(&self) {
+        self.receipts.lock().early = Some(Vec::new());
+    }
+
+    fn end_run(&self, len: u64, last: Seq) {
+        self.receipts.lock().end_run(len, last);
+    }
+
+    fn add_gap(&mut self, subscription: &Subscription, rejection: Option<&Undeliverable>) {
+        let receipts = &mut *self.receipts.lock();
+        if let Some(reason) = rejection {
+            receipts.tell(receipts.placed, Some(reason.to_wire()));
+            subscription.note_loss();
+        }
+        receipts.placed += 1;
+    }
+
+    fn add_recalled(&mut self, index: u64) {
+        self.receipts.lock().tell(index, Some(recall_cause()));
+    }
+
+    /// The publisher has all rejections below this index.
+    fn confirm(&mut self, messages: u64) {
+        let rejected = &mut self.receipts.lock().rejected;
+        *rejected = rejected.split_off(&messages);
+    }
+
+    fn shrink(&self) {
+        let mut receipts = self.receipts.lock();
+        receipts.runs.shrink_to_fit();
+        receipts.untold.shrink_to_fit();
+    }
+
+    fn resume(&mut self) {
+        self.receipts.lock().resume();
+    }
+
+    fn is_open(&self) -> bool {
+        let receipts = self.receipts.lock();
+        receipts.acknowledged < receipts.placed
+    }
+
+    fn take_news(&mut self, progress: &Progress) -> Vec<u8> {
+        let progress = progress.handled();
+        self.receipts.lock().take_news(progress)
+    }
+
+    fn next_news(&self, count: u64) -> (Option<Seq>, Arc<Notify>) {
+        let first = self.receipts.lock().last_of_unhandled(count).unwrap_or_default();
+        (Some(first), self.changed.clone())
+    }
+}
+
 /// What a subscriber says of a single message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(crate) enum Verdict {
     /// One of the threads that share a worker has begun the job. This verdict is not the last.
     Running,
     Finished,
@@ -43,6 +100,18 @@ pub(super) enum Verdict {
     PassedOver,
     /// The publisher is to repeat the job.
     GivenBack,
+}
+
+impl From<Outcome> for Verdict {
+    fn from(outcome: Outcome) -> Self {
+        match outcome {
+            Outcome::Running => Self::Running,
+            Outcome::Handled => Self::Finished,
+            Outcome::GivenUp | Outcome::Refused => Self::SetAside,
+            Outcome::Abandoned => Self::Abandoned,
+            Outcome::Recalled => Self::PassedOver,
+        }
+    }
 }
 
 /// A refused message of unknown origin. Unless a link finds it among its own, it was sent on this node.
@@ -62,7 +131,7 @@ impl Drop for Unclaimed {
 
 #[derive(Default)]
 pub(super) struct Receipts {
-    /// The messages that the subscriber's progress has not passed. Of a worker, only those without a verdict.
+    /// The messages that the subscriber's progress has not passed. With a window, only those without a verdict.
     runs: VecDeque<Run>,
     /// How many messages have their numbers, or are gaps.
     placed: u64,
@@ -81,9 +150,9 @@ pub(super) struct Receipts {
     untold: Vec<u64>,
     /// The last acknowledgement of the present stream.
     acknowledged: u64,
-    /// Of a worker: its prefetch, and the last indices of both kinds. The publisher has heard of the earlier
-    /// ones, or it would not have sent the later jobs. So nothing piles up behind a job that hangs.
-    prefetch: Option<usize>,
+    /// How many unfinished messages the publisher may have, if that is limited, and the last indices of both kinds.
+    /// It has heard of the earlier ones, or it would not have sent more. So nothing piles up behind one that hangs.
+    window: Option<usize>,
     recent: VecDeque<u64>,
     /// The jobs that run on the threads of a shared worker, the most that there have been, and how many the present
     /// stream has told.
@@ -108,13 +177,8 @@ impl Run {
 }
 
 impl Receipts {
-    /// A run is about to be sent to the subscriber.
-    pub(super) fn begin_run(&mut self) {
-        self.early = Some(Vec::new());
-    }
-
     /// The run has so many messages, and ends with this number.
-    pub(super) fn end_run(&mut self, len: u64, last: Seq) {
+    fn end_run(&mut self, len: u64, last: Seq) {
         if len > 0 {
             let seq = last.get() + 1 - len;
             self.runs.push_back(Run { index: self.placed, seq, len });
@@ -138,14 +202,6 @@ impl Receipts {
         }
     }
 
-    /// The next message does not reach the subscriber. The publisher is told the `rejection`, if there is one.
-    pub(super) fn add_gap(&mut self, rejection: Option<&Undeliverable>) {
-        if let Some(reason) = rejection {
-            self.tell(self.placed, Some(reason.to_wire()));
-        }
-        self.placed += 1;
-    }
-
     /// A worker is through with a message, which may be of another link. Returns whether it is of this one.
     pub(super) fn add_outcome(&mut self, seq: Seq, outcome: Verdict) -> bool {
         let Some(at) = self.find_run(seq) else {
@@ -164,7 +220,7 @@ impl Receipts {
         self.running.remove(&seq);
         let offset = seq.get() - self.runs[at].seq;
         let index = self.runs[at].index + offset;
-        if self.prefetch.is_some() {
+        if self.window.is_some() {
             self.cut_out(at, offset);
         }
         match outcome {
@@ -203,10 +259,6 @@ impl Receipts {
         }
     }
 
-    pub(super) fn add_recalled(&mut self, index: u64) {
-        self.tell(index, Some(recall_cause()));
-    }
-
     /// Notes that a message is finished, or is rejected for a `cause`.
     fn tell(&mut self, index: u64, cause: Option<Vec<u8>>) {
         if self.rejected.contains_key(&index) || self.finished.contains(&index) {
@@ -218,10 +270,10 @@ impl Receipts {
         }
         self.untold.push(index);
 
-        let Some(prefetch) = self.prefetch else { return };
+        let Some(window) = self.window else { return };
         self.recent.push_back(index);
         // The publisher sends no more ahead than these two allow. The rest is a margin.
-        if self.recent.len() > 2 * (prefetch + self.running_max)
+        if self.recent.len() > 2 * (window + self.running_max)
             && let Some(heard) = self.recent.pop_front()
         {
             self.rejected.remove(&heard);
@@ -231,7 +283,7 @@ impl Receipts {
 
     /// Returns the requests that tell the publisher what is new. The subscriber's `progress` was read before this
     /// value was locked, so the outcomes up to there are known.
-    pub(super) fn take_news(&mut self, progress: Seq) -> Vec<u8> {
+    fn take_news(&mut self, progress: Seq) -> Vec<u8> {
         while let Some(run) = self.runs.front_mut()
             && run.seq <= progress.get()
         {
@@ -267,19 +319,9 @@ impl Receipts {
         news
     }
 
-    /// The publisher has all rejections below this index.
-    pub(super) fn confirm(&mut self, messages: u64) {
-        self.rejected = self.rejected.split_off(&messages);
-    }
-
-    pub(super) fn shrink(&mut self) {
-        self.runs.shrink_to_fit();
-        self.untold.shrink_to_fit();
-    }
-
     /// Another stream takes over. What the last one has carried may be lost.
-    pub(super) fn resume(&mut self) {
-        self.untold = match self.prefetch {
+    fn resume(&mut self) {
+        self.untold = match self.window {
             Some(_) => self.recent.iter().copied().collect(),
             None => self.rejected.keys().chain(&self.finished).copied().collect(),
         };
@@ -287,13 +329,8 @@ impl Receipts {
         self.told_running = None;
     }
 
-    /// Whether the present stream has yet to acknowledge a message.
-    pub(super) fn is_open(&self) -> bool {
-        self.acknowledged < self.placed
-    }
-
     /// Of the messages that the progress had not passed at the last look: the number of the last of the first `count`.
-    pub(super) fn last_of_unhandled(&self, mut count: u64) -> Option<Seq> {
+    fn last_of_unhandled(&self, mut count: u64) -> Option<Seq> {
         let mut last = None;
         for run in &self.runs {
             let len = run.len.min(count);

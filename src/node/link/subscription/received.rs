@@ -1,10 +1,9 @@
-//! What a subscriber receives: the bare message, the message with its origin, or a request with its reply.
+//! What a subscriber receives: the bare message, or the message with its origin.
 
-use crate::node::codec::Message;
+use super::outcomes::Outcomes;
+use crate::Seq;
 use crate::node::identity::NodeId;
 use crate::node::link::record::Label;
-use crate::node::pool::Responder;
-use crate::{Reply, Seq};
 
 /// A message with its origin. [`Topic::subscribe_with_origin`](crate::node::Topic::subscribe_with_origin) yields
 /// them.
@@ -35,20 +34,20 @@ pub struct Delivery<T> {
 
 /// What a subscriber receives for a message of the type `T`.
 pub(crate) trait Wrap<T>: Send + 'static {
-    /// The message comes from `node`. A server has a responder.
-    fn wrap(node: &NodeId, label: Label, responder: Option<&mut Responder>, message: T) -> Self;
+    /// The message comes from `node`. Its link has `outcomes`.
+    fn wrap(node: &NodeId, label: Label, outcomes: Option<&mut dyn Outcomes>, message: T) -> Self;
 }
 
 impl<T: Send + 'static> Wrap<T> for T {
     #[inline]
-    fn wrap(_: &NodeId, _: Label, _: Option<&mut Responder>, message: T) -> Self {
+    fn wrap(_: &NodeId, _: Label, _: Option<&mut dyn Outcomes>, message: T) -> Self {
         message
     }
 }
 
 impl<T: Send + 'static> Wrap<T> for Received<T> {
     #[inline]
-    fn wrap(node: &NodeId, label: Label, _: Option<&mut Responder>, message: T) -> Self {
+    fn wrap(node: &NodeId, label: Label, _: Option<&mut dyn Outcomes>, message: T) -> Self {
         Self { node: node.clone(), seq: label.seq, message }
     }
 }
@@ -58,16 +57,9 @@ impl<T: Send + 'static> Wrap<T> for Delivery<T> {
     fn wrap(
         node: &NodeId,
         Label { seq, repeats }: Label,
-        _: Option<&mut Responder>,
+        _: Option<&mut dyn Outcomes>,
         message: T,
     ) -> Self {
         Self { node: node.clone(), seq, repeats, message }
-    }
-}
-
-impl<T: Send + 'static, A: Message> Wrap<T> for (T, Reply<A>) {
-    #[inline]
-    fn wrap(_: &NodeId, _: Label, responder: Option<&mut Responder>, request: T) -> Self {
-        (request, responder.expect("a server has a responder").reply())
     }
 }

@@ -6,18 +6,19 @@ use std::ops::Range;
 
 use smallbox::{smallbox, space::S16};
 
+use super::outcomes::Outcomes;
 use super::received::Wrap;
 use crate::node::codec::{Agreed, Message};
 use crate::node::identity::NodeId;
+use crate::node::link::message::AnyMessage;
 use crate::node::link::record::{Incoming, Label, Packer, Record, Unreadable};
-use crate::node::pool::{AnyMessage, Responder};
 use crate::node::tasks::InlineFuture;
 use crate::{Sender, Seq, Source};
 
 /// Where the messages of a run come from.
 pub(crate) enum Supply<'a, 'b> {
     Link(&'a mut Records<'b>),
-    /// Jobs of this node.
+    /// Messages of this node.
     Copies(&'a mut VecDeque<(Label, AnyMessage)>),
 }
 
@@ -43,7 +44,7 @@ pub(crate) trait Sink: Send + Sync {
     fn send_run(
         &mut self,
         node: &NodeId,
-        responder: Option<&mut Responder>,
+        outcomes: &mut dyn Outcomes,
         supply: Supply<'_, '_>,
     ) -> Option<u64>;
 
@@ -90,11 +91,11 @@ impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
     fn send_run(
         &mut self,
         node: &NodeId,
-        mut responder: Option<&mut Responder>,
+        outcomes: &mut dyn Outcomes,
         supply: Supply<'_, '_>,
     ) -> Option<u64> {
         let permit = self.0.try_reserve().ok()?;
-        let mut wrap = |label, message| U::wrap(node, label, responder.as_deref_mut(), message);
+        let mut wrap = |label, message| U::wrap(node, label, Some(&mut *outcomes), message);
         match supply {
             Supply::Copies(copies) => permit.send_run(std::iter::from_fn(|| {
                 copies.pop_front().map(|(label, copy)| wrap(label, copy.into_typed()))

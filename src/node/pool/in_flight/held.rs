@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use super::watch::Since;
 use crate::node::link::discard;
 use crate::node::pool::job::{Job, Tag, Tick};
-use crate::node::pool::worker::Waiting;
+use crate::node::pool::worker::WaitingJobs;
 
 #[derive(Default)]
 pub(super) struct HeldJobs {
@@ -131,9 +131,9 @@ impl HeldJobs {
         self.count_below(self.begun_below)
     }
 
-    pub(super) fn waiting(&self) -> Waiting {
+    pub(super) fn waiting(&self) -> WaitingJobs {
         let jobs = self.count_below(self.waiting_below).saturating_sub(self.count_running());
-        Waiting { jobs, added_at_ms: self.added_at_ms }
+        WaitingJobs { jobs, added_at_ms: self.added_at_ms }
     }
 
     /// Returns the jobs that may not have begun.

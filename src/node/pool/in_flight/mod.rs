@@ -30,14 +30,15 @@ use std::task::{Poll, ready};
 
 use super::feeder::join_group;
 use super::handle::WorkerHandle;
-use super::job::{AskError, Asker, Job, Responded, Response, Retry, Tag};
+use super::job::{AskError, Job, Responded, Response, Retry, Tag};
 use super::schedule::Recall;
 use super::worker::{Health, Profile};
+use super::{Pool, Rules};
 use crate::Address;
 use crate::engine::Selectable;
 use crate::node::identity::NodeId;
 use crate::node::link::record::Request;
-use crate::node::link::{Reporter, TopicState, discard};
+use crate::node::link::{Hub, Reporter, discard};
 use crate::node::loss::{Undeliverable, is_recall};
 use crate::node::reason::Ended;
 use held::HeldJobs;
@@ -50,7 +51,7 @@ const JOBS: usize = 1024;
 const REFUSALS_MAX: u32 = 2;
 
 pub(crate) struct InFlight {
-    topic: Arc<TopicState>,
+    hub: Arc<Hub>,
     /// Keeps the receivers of what is undelivered open until the last report.
     _reporter: Reporter,
     pub(crate) worker: WorkerHandle,
@@ -66,8 +67,6 @@ pub(crate) struct InFlight {
     /// The count and the cause of the recall after which the worker is not ready yet.
     recall: Option<(u64, Recall)>,
     timers: Timers,
-    /// The worker gets no further job while those that it has not begun have so many bytes.
-    unbegun_bytes_max: usize,
     closing: Closing,
     refusals: u32,
 
@@ -104,40 +103,35 @@ pub(crate) enum News {
 
 impl InFlight {
     /// Adds a worker to a pool.
-    pub(crate) fn new(topic: &Arc<TopicState>, pool: &str, profile: Profile) -> Self {
+    pub(crate) fn new(hub: &Arc<Hub>, pool: Arc<Pool>, profile: Profile) -> Self {
         let node = profile.node.clone();
-        let name = topic.core.engine.options().name(format!("{} at {node}", topic.name));
+        let name = hub.core.engine.options().name(format!("{} at {node}", hub.name));
         let name = name.receiver().expect("the capacity is valid").address();
-        let pool = topic.pool(pool);
 
         let mut inlets = pool.inlets.lock();
         let before = pool.count_active();
         pool.join(name.id(), profile);
         // The topic may have closed its pools before it had this one.
-        if topic.source.lock().is_none() {
+        if hub.source.lock().is_none() {
             pool.close(None);
         }
-        if before == 0 && !topic.is_service() && !pool.is_closed() {
-            join_group(topic, &pool, &mut inlets, Selectable::Always);
+        if before == 0 && !pool.is_closed() {
+            join_group(hub, &pool, &mut inlets, Selectable::Always);
         }
-        topic.subscriber_count.add_workers(pool.count_active() as isize - before as isize);
+        hub.subscriber_count.add_workers(pool.count_active() as isize - before as isize);
         drop(inlets);
 
         Self {
-            topic: topic.clone(),
-            _reporter: topic.messages.reporter(),
+            hub: hub.clone(),
+            _reporter: hub.undelivered.reporter(),
+            watch: Watch::new(pool.rules.job_timeout),
             worker: WorkerHandle { pool, id: name.id() },
             node,
             name,
             held: HeldJobs::default(),
-            watch: Watch::new(topic.settings.policy.job_timeout),
             overdue: Vec::new(),
             recall: None,
             timers: Timers::default(),
-            unbegun_bytes_max: match topic.is_service() {
-                true => usize::MAX,
-                false => topic.core.limits.unhandled_bytes.max(1),
-            },
             closing: Closing::No,
             refusals: 0,
             health: Health::default(),
@@ -146,6 +140,10 @@ impl InFlight {
             returned: Vec::new(),
             has_ended: false,
         }
+    }
+
+    fn rules(&self) -> &Rules {
+        &self.worker.pool.rules
     }
 
     pub(crate) fn address(&self) -> Address<()> {
@@ -192,7 +190,7 @@ impl InFlight {
         let mut unbegun_bytes = self.held.unbegun_bytes();
         let mut sent = 0;
         while let Some(job) = jobs.get(sent)
-            && unbegun_bytes < self.unbegun_bytes_max
+            && unbegun_bytes < self.rules().unbegun_bytes_max
         {
             let outcome = match job.retry_at(self.worker.id) {
                 Some(Retry::Never(reason)) => Err(reason.clone()),
@@ -217,7 +215,8 @@ impl InFlight {
     /// No worker gets this job.
     fn give_up(&mut self, job: Job, reason: &Undeliverable) {
         self.finished.push(job.tag);
-        self.topic.give_up(vec![job], &self.node, reason, &AskError::Undeliverable(reason.clone()));
+        let error = AskError::Undeliverable(reason.clone());
+        self.rules().work.give_up(&self.hub, vec![job], &self.node, reason, &error);
     }
 
     /// The worker has failed at the job with this index. That is repeated, if it has repeats left.
@@ -231,7 +230,7 @@ impl InFlight {
 
         // A key would select the same worker.
         let has_chance = may_pass || job.tag.key.is_none() && self.worker.has_untried_worker(&job);
-        if has_chance && job.repeats < self.topic.settings.policy.repeats_max {
+        if has_chance && job.repeats < self.rules().repeats_max {
             self.return_as_repeat(job);
         } else {
             self.give_up(job, reason);
@@ -241,7 +240,7 @@ impl InFlight {
     fn return_as_repeat(&mut self, mut job: Job) {
         job.repeats += 1;
         job.tag.moves = 0;
-        job.tag.is_last_try = job.repeats == self.topic.settings.policy.repeats_max;
+        job.tag.is_last_try = job.repeats == self.rules().repeats_max;
         self.returned.push(job);
     }
 
@@ -251,8 +250,7 @@ impl InFlight {
         }
         // A worker that ends gives its jobs back without a request.
         self.health.is_paused = true;
-        let is_abandoned = self.topic.is_service() && job.asker.is_none();
-        if is_abandoned { self.finish(job) } else { self.returned.push(job) }
+        if job.tag.is_abandoned { self.finish(job) } else { self.returned.push(job) }
     }
 
     // ── what the worker says ───────────────────────────────────────────────────────────────────────────────
@@ -336,14 +334,15 @@ impl InFlight {
 
     /// Returns the indices of the requests that were abandoned since the last call.
     pub(crate) fn find_abandoned(&mut self) -> Vec<u64> {
-        let is_closed = |asker: &mut Asker| asker.is_closed();
-        let held = self.held.iter_mut();
-        held.filter_map(|(index, job)| job.asker.take_if(is_closed).map(|_| index)).collect()
+        self.held
+            .iter_mut()
+            .filter_map(|(index, job)| job.note_abandoned().then_some(index))
+            .collect()
     }
 
     /// Returns the indices of all requests of a server that are known to be abandoned.
     pub(crate) fn abandoned(&self) -> impl Iterator<Item = u64> {
-        self.held.iter().filter(|(_, job)| job.asker.is_none()).map(|(index, _)| index)
+        self.held.iter().filter(|(_, job)| job.tag.is_abandoned).map(|(index, _)| index)
     }
 
     /// Tells the pool what has changed, so that the worker has credit again.
@@ -355,7 +354,7 @@ impl InFlight {
         self.watch.report(&mut self.health);
         self.health.running = self.held.count_running();
         self.health.waiting = self.held.waiting();
-        self.health.is_full = self.held.unbegun_bytes() >= self.unbegun_bytes_max;
+        self.health.is_full = self.held.unbegun_bytes() >= self.rules().unbegun_bytes_max;
         self.health.overdue = self.overdue.len();
         self.health.hangs = self.health.overdue > 0 || self.watch.is_stuck();
         self.health.is_failing = self.refusals >= REFUSALS_MAX;
@@ -381,11 +380,11 @@ impl InFlight {
     /// Removes the worker, for this reason. Returns how many jobs are given up with it.
     pub(crate) fn end(&mut self, reason: Ended) -> u64 {
         self.has_ended = true;
-        let (topic, worker, node) = (self.topic.clone(), self.worker.clone(), self.node.clone());
+        let (hub, worker, node) = (self.hub.clone(), self.worker.clone(), self.node.clone());
         // First this: the worker gets no further job, and no key moves twice.
-        topic.change_workers(&worker.pool, || worker.end(reason));
+        worker.pool.change_workers(&hub, || worker.end(reason));
 
-        let repeats_max = if topic.is_service() { 0 } else { topic.settings.policy.repeats_max };
+        let Rules { work, repeats_max, .. } = worker.pool.rules;
         let (repeated, lost): (Vec<_>, Vec<_>) =
             self.held.drain().partition(|job| job.repeats < repeats_max);
         repeated.into_iter().for_each(|job| self.return_as_repeat(job));
@@ -393,12 +392,12 @@ impl InFlight {
         let lost_count = lost.len();
         self.finished.extend(lost.iter().map(|job| job.tag));
         let error = AskError::Lost { node: node.clone(), reason };
-        topic.give_up(lost, &node, &Undeliverable::Ended(reason), &error);
+        work.give_up(&hub, lost, &node, &Undeliverable::Ended(reason), &error);
         self.health.is_paused = true;
         self.update();
 
         worker.leave(node, reason);
-        (lost_count + topic.give_up_orphans(&worker.pool)) as u64
+        (lost_count + worker.pool.give_up_orphans(&hub)) as u64
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::node::codec::Message;
 use crate::node::core::Core;
-use crate::node::link::TopicState;
+use crate::node::link::Hub;
 use crate::sync::{Waiting, block_on_timeout};
 use crate::{
     Broadcaster, Permit, Reason, SendError, SendTimeoutError, Seq, SharedBroadcaster, SharedPermit,
@@ -14,7 +14,7 @@ use crate::{
 
 /// What a call borrows of its publisher. A key is the hash of the user's key.
 pub(super) struct Call<'a, T: Message> {
-    pub(super) topic: &'a Arc<TopicState>,
+    pub(super) hub: &'a Arc<Hub>,
     pub(super) handle: Handle<'a, T>,
 }
 
@@ -36,7 +36,7 @@ impl<T: Message> Call<'_, T> {
             Handle::Own(own) => own.reserve().map(FreeSlot::Own),
             Handle::Shared(shared) => shared.reserve().map(FreeSlot::Shared),
         };
-        fill(self.topic, slot, key, value)
+        fill(self.hub, slot, key, value)
     }
 
     /// Sends a value if there is a subscriber, and the lane has a free slot now.
@@ -46,7 +46,7 @@ impl<T: Message> Call<'_, T> {
             Handle::Shared(shared) => shared.try_reserve().map(FreeSlot::Shared),
         };
         match slot {
-            Ok(slot) => Ok(fill(self.topic, Ok(slot), key, value)?),
+            Ok(slot) => Ok(fill(self.hub, Ok(slot), key, value)?),
             Err(error) => Err(error.with_value(value)),
         }
     }
@@ -61,21 +61,21 @@ impl<T: Message> Call<'_, T> {
             Handle::Own(own) => own.reserve_async().await.map(FreeSlot::Own),
             Handle::Shared(shared) => shared.reserve_async().await.map(FreeSlot::Shared),
         };
-        fill(self.topic, slot, key, value.take().expect("there is a value"))
+        fill(self.hub, slot, key, value.take().expect("there is a value"))
     }
 
     /// Sends a value; waits until there is a subscriber, and while the lane is full.
     #[inline(always)]
     pub(super) fn send(mut self, key: Option<u64>, mut value: T) -> Result<(), SendError<T>> {
-        if !self.topic.core.start_up.is_over() {
-            wait_for_members(&self.topic.core);
+        if !self.hub.core.start_up.is_over() {
+            wait_for_members(&self.hub.core);
         }
         loop {
             match self.offer(key, value) {
                 Err(error) if error.reason == Reason::NoMember => value = error.value,
                 sent => return sent,
             }
-            arrival(self.topic).wait();
+            arrival(self.hub).wait();
         }
     }
 
@@ -85,7 +85,7 @@ impl<T: Message> Call<'_, T> {
         key: Option<u64>,
         value: &mut Option<T>,
     ) -> Result<(), SendError<T>> {
-        let start_up = &self.topic.core.start_up;
+        let start_up = &self.hub.core.start_up;
         if !start_up.is_over() && start_up.holds_back() {
             start_up.released().await;
         }
@@ -102,7 +102,7 @@ impl<T: Message> Call<'_, T> {
                 Err(error) if error.reason == Reason::NoMember => *value = Some(error.value),
                 sent => return sent,
             }
-            arrival(self.topic).await;
+            arrival(self.hub).await;
         }
     }
 
@@ -133,11 +133,11 @@ fn wait_for_members(core: &Core) {
 /// Waits for a subscriber, or for the end of the node or of the engine.
 ///
 /// A nested executor never renews tokio's cooperative budget. That would stop a bare `select!`, but no `Waiting`.
-fn arrival(topic: &Arc<TopicState>) -> Waiting<()> {
-    let (topic, clock) = (topic.clone(), topic.core.engine.clock());
+fn arrival(hub: &Arc<Hub>) -> Waiting<()> {
+    let (hub, clock) = (hub.clone(), hub.core.engine.clock());
     Waiting::new(async move {
         tokio::select! {
-            () = topic.presence.arrival() => {}
+            () = hub.presence.arrival() => {}
             _ = clock.reached(Seq::MAX) => {}
         }
     })
@@ -146,16 +146,16 @@ fn arrival(topic: &Arc<TopicState>) -> Waiting<()> {
 /// Sends a value into a slot, if there is a subscriber.
 #[inline(always)]
 fn fill<T: Message>(
-    topic: &TopicState,
+    hub: &Hub,
     slot: Result<FreeSlot<'_, T>, SendError<()>>,
     key: Option<u64>,
     value: T,
 ) -> Result<(), SendError<T>> {
     // Before the send: if the start-up is over by then, the message finds all subscribers.
-    let is_early = !topic.core.start_up.is_over();
-    let subscriber = topic.presence.hold(&topic.group);
+    let is_early = !hub.core.start_up.is_over();
+    let subscriber = hub.presence.hold(&hub.group);
     if is_early && subscriber.is_some() && slot.is_ok() {
-        topic.core.start_up.note_send();
+        hub.core.start_up.note_send();
     }
     match (slot, subscriber) {
         (Ok(FreeSlot::Own(permit)), Some(_guard)) => {

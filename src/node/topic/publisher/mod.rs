@@ -16,7 +16,7 @@ use crate::engine::key_hash::hash;
 use crate::engine::refuse_clone;
 use crate::node::codec::Message;
 use crate::node::connect::ask_for_subscriptions;
-use crate::node::link::TopicState;
+use crate::node::link::Hub;
 use crate::{Broadcaster, SendError, SendTimeoutError, TrySendError};
 use call::{Call, Handle};
 
@@ -48,20 +48,20 @@ use call::{Call, Handle};
 /// # Ok(()) }
 /// ```
 pub struct Publisher<T: Message> {
-    topic: Arc<TopicState>,
+    hub: Arc<Hub>,
     broadcaster: Broadcaster<T>,
 }
 
 impl<T: Message> Publisher<T> {
-    pub(super) fn new(topic: Arc<TopicState>) -> Self {
-        if topic.core.start_up.begin_asking() {
-            topic.core.tasks.spawn(ask_for_subscriptions(topic.core.clone()));
+    pub(super) fn new(hub: Arc<Hub>) -> Self {
+        if hub.core.start_up.begin_asking() {
+            hub.core.tasks.spawn(ask_for_subscriptions(hub.core.clone()));
         }
-        Self { broadcaster: topic.group.cast().broadcaster(), topic }
+        Self { broadcaster: hub.group.cast().broadcaster(), hub }
     }
 
     fn call(&mut self) -> Call<'_, T> {
-        Call { topic: &self.topic, handle: Handle::Own(&mut self.broadcaster) }
+        Call { hub: &self.hub, handle: Handle::Own(&mut self.broadcaster) }
     }
 
     /// Creates another publisher to the same topic, with a lane and a capacity of its own.
@@ -71,7 +71,7 @@ impl<T: Message> Publisher<T> {
     #[doc(alias = "clone")]
     #[must_use]
     pub fn new_lane(&self) -> Self {
-        Self { topic: self.topic.clone(), broadcaster: self.broadcaster.new_lane() }
+        Self { hub: self.hub.clone(), broadcaster: self.broadcaster.new_lane() }
     }
 
     refuse_clone!();
@@ -270,6 +270,6 @@ impl<T: Message> Publisher<T> {
 
 impl<T: Message> fmt::Debug for Publisher<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Publisher").field("topic", &self.topic.name).finish_non_exhaustive()
+        f.debug_struct("Publisher").field("topic", &self.hub.name).finish_non_exhaustive()
     }
 }

@@ -9,7 +9,7 @@ use super::Publisher;
 use super::call::{Call, Handle};
 use crate::engine::key_hash::hash;
 use crate::node::codec::Message;
-use crate::node::link::TopicState;
+use crate::node::link::Hub;
 use crate::{SendError, SendTimeoutError, SharedBroadcaster, TrySendError};
 
 /// Sends to all subscribers of a topic while there is one, from several threads or tasks, by `&self`.
@@ -29,20 +29,20 @@ use crate::{SendError, SendTimeoutError, SharedBroadcaster, TrySendError};
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub struct SharedPublisher<T: Message> {
-    topic: Arc<TopicState>,
+    hub: Arc<Hub>,
     broadcaster: SharedBroadcaster<T>,
 }
 
 impl<T: Message> Publisher<T> {
     /// Turns the publisher into one that is `Clone`, and that several threads can use by `&self`.
     pub fn into_shared(self) -> SharedPublisher<T> {
-        SharedPublisher { topic: self.topic, broadcaster: self.broadcaster.into_shared() }
+        SharedPublisher { hub: self.hub, broadcaster: self.broadcaster.into_shared() }
     }
 }
 
 impl<T: Message> SharedPublisher<T> {
     fn call(&self) -> Call<'_, T> {
-        Call { topic: &self.topic, handle: Handle::Shared(&self.broadcaster) }
+        Call { hub: &self.hub, handle: Handle::Shared(&self.broadcaster) }
     }
 
     /// Sends a value to all subscribers; waits until there is one, and while the lane is full.
@@ -202,12 +202,12 @@ impl<T: Message> SharedPublisher<T> {
 impl<T: Message> Clone for SharedPublisher<T> {
     /// Creates another handle of the same lane.
     fn clone(&self) -> Self {
-        Self { topic: self.topic.clone(), broadcaster: self.broadcaster.clone() }
+        Self { hub: self.hub.clone(), broadcaster: self.broadcaster.clone() }
     }
 }
 
 impl<T: Message> fmt::Debug for SharedPublisher<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SharedPublisher").field("topic", &self.topic.name).finish_non_exhaustive()
+        f.debug_struct("SharedPublisher").field("topic", &self.hub.name).finish_non_exhaustive()
     }
 }

@@ -16,16 +16,17 @@ use smallbox::smallbox;
 use tokio::sync::oneshot;
 
 use super::copies::Copies;
-use super::input::{Input, Visit};
+use super::input::Input;
 use crate::Seq;
 use crate::engine::Backlog;
 use crate::node::codec::{Agreed, EncodeError, Format, Message};
 use crate::node::link::record::{Entry, Malformed, Outgoing, Request};
 use crate::node::link::{
-    Halt, Missed, Pace, Remote, Reporter, Source, Taking, TopicState, try_clone,
+    Halt, Hub, Missed, Pace, Remote, Reporter, Source, Taking, Visit, try_clone,
 };
 use crate::node::loss::Undeliverable;
 use crate::node::reason::Ended;
+use crate::node::tasks::BoxFuture;
 use crate::node::wire::LinkEnd;
 
 /// A chunk has about so many bytes.
@@ -53,7 +54,7 @@ pub(crate) struct Account<T: Message> {
 
 /// The messages that were taken out of the group, and are not acknowledged.
 struct Open<T: Message> {
-    topic: Arc<TopicState>,
+    hub: Arc<Hub>,
     /// Keeps the receivers of what is undelivered open until the last report.
     _reporter: Reporter,
     remote: Arc<Remote>,
@@ -82,17 +83,17 @@ struct Flush {
 
 impl<T: Message> Account<T> {
     pub(crate) fn new(
-        topic: Arc<TopicState>,
+        hub: Arc<Hub>,
         remote: Arc<Remote>,
         (input, joined_at): (Input<T>, Seq),
         agreed: Agreed,
+        pace: Pace,
     ) -> Self {
-        let pace = topic.pace();
         let open = Open {
-            _reporter: topic.messages.reporter(),
-            backlog_max: topic.core.limits.unhandled_bytes,
+            _reporter: hub.undelivered.reporter(),
+            backlog_max: hub.core.limits.unhandled_bytes,
             exempt: 0,
-            topic,
+            hub,
             remote,
             format: agreed.format.downcast().expect("a topic has one type of messages"),
             message_max: agreed.message_max,
@@ -120,7 +121,7 @@ impl<T: Message> Account<T> {
             return Err(Halt::Closed);
         };
         let tells_clock = wanted.is_some() && !open.outgoing.has_unwritten();
-        let clock = tells_clock.then(|| open.topic.core.engine.clock());
+        let clock = tells_clock.then(|| open.hub.core.engine.clock());
         let taken = match clock {
             None => input.lend(open.pusher()).await,
             Some(clock) => tokio::select! {
@@ -155,11 +156,11 @@ impl<T: Message> Account<T> {
             return Err(if taken.is_ok() { Halt::End(Ended::Removed) } else { self.close_input() });
         }
 
-        let (mut messages, reports) = (Vec::new(), &open.topic.messages);
+        let (mut messages, reports) = (Vec::new(), &open.hub.undelivered);
         let mut has_reader = None;
         let keep: Visit<'_, T> = &mut |seq, message: &T| {
             pace.miss(seq);
-            let has_reader = *has_reader.get_or_insert_with(|| reports.has_receiver_of_reports());
+            let has_reader = *has_reader.get_or_insert_with(|| reports.has_receiver());
             messages.push((Some(seq), has_reader.then(|| try_clone(message)).flatten()));
         };
         if input.lend(keep).await.is_err() {
@@ -177,7 +178,7 @@ impl<T: Message> Account<T> {
     /// Tells a slow subscriber of its gap when it has caught up. From then on it gets messages again.
     fn forgive(&mut self) {
         let open = &mut self.open;
-        if open.backlog() < open.topic.core.limits.unhandled_bytes / 4 {
+        if open.backlog() < open.hub.core.limits.unhandled_bytes / 4 {
             self.input.iter_mut().for_each(Input::note_caught_up);
         }
         let has_caught_up =
@@ -308,6 +309,13 @@ impl<T: Message> Source for Account<T> {
         self.open.outgoing.is_settled() && self.input.as_ref().is_none_or(Input::is_empty)
     }
 
+    /// The account can take back only the broadcasts that have their numbers.
+    fn before_close(&self) -> Option<BoxFuture<'_, ()>> {
+        let Open { hub, remote, .. } = &self.open;
+        hub.dismiss(remote);
+        Some(Box::pin(hub.group.dismissed(&remote.address)))
+    }
+
     fn close(mut self: Box<Self>, reason: Ended) {
         self.reason = reason;
     }
@@ -315,8 +323,8 @@ impl<T: Message> Source for Account<T> {
 
 impl<T: Message> Drop for Account<T> {
     fn drop(&mut self) {
-        let (topic, remote) = (self.open.topic.clone(), self.open.remote.clone());
-        topic.dismiss(&remote);
+        let (hub, remote) = (self.open.hub.clone(), self.open.remote.clone());
+        hub.dismiss(&remote);
 
         let mut rest = self.open.take_unsettled();
         let unsettled = rest.len();
@@ -333,7 +341,7 @@ impl<T: Message> Drop for Account<T> {
         // First the report: a flush that does not find the link any more returns at once.
         self.open.report(rest, &Undeliverable::Ended(self.reason));
         let end = LinkEnd { reason: self.reason, messages: is_countable.then_some(messages) };
-        topic.forget(&remote, end, undelivered);
+        hub.forget(&remote, end, undelivered);
     }
 }
 
@@ -431,7 +439,7 @@ impl<T: Message> Open<T> {
     }
 
     fn report(&self, messages: Vec<Unsettled<T>>, reason: &Undeliverable) {
-        self.topic.report(messages, &self.remote.peer.id, reason);
+        self.hub.report(messages, &self.remote.peer.id, reason);
     }
 }
 

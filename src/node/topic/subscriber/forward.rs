@@ -6,10 +6,9 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use super::input::Visit;
 use crate::node::codec::Message;
 use crate::node::link::record::Label;
-use crate::node::link::{Pace, Subscription, TopicState, Wrap, push, try_clone};
+use crate::node::link::{Hub, Pace, Subscription, Visit, Wrap, push, try_clone};
 use crate::node::loss::Gap;
 use crate::node::reason::Ended;
 use crate::{Address, Receiver, RecvError, Sender, Seq, Ticket};
@@ -18,7 +17,7 @@ use crate::{Address, Receiver, RecvError, Sender, Seq, Ticket};
 const MESSAGES: usize = 256;
 
 pub(crate) struct Forwarder<T: Message, U: Wrap<T>> {
-    topic: Arc<TopicState>,
+    hub: Arc<Hub>,
     subscription: Arc<Subscription>,
     /// A stage: a message has its new number before it counts as handled. `reached` relies on that.
     member: Receiver<T>,
@@ -31,13 +30,14 @@ pub(crate) struct Forwarder<T: Message, U: Wrap<T>> {
 
 impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
     pub(crate) fn new(
-        topic: Arc<TopicState>,
+        hub: Arc<Hub>,
         subscription: Arc<Subscription>,
         mut member: Receiver<T>,
         (sender, address): (Sender<U>, Address<()>),
+        pace: Pace,
     ) -> Self {
         member.stage();
-        Self { pace: topic.pace(), topic, subscription, member, sender, address, batch: Vec::new() }
+        Self { hub, pace, subscription, member, sender, address, batch: Vec::new() }
     }
 
     /// Ends with the subscription, which removes the member from the group, or with the receiver.
@@ -53,10 +53,10 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
 
     /// Sends the batch. A message whose `clone` has panicked is counted as missed.
     fn forward(&mut self) {
-        let Self { topic, sender, address, batch, .. } = self;
+        let Self { hub, sender, address, batch, .. } = self;
         for (seq, message) in batch.drain(..) {
             let wrapped =
-                message.map(|it| U::wrap(&topic.core.id, Label { seq, repeats: 0 }, None, it));
+                message.map(|it| U::wrap(&hub.core.id, Label { seq, repeats: 0 }, None, it));
             if !wrapped.is_some_and(|it| push(sender, it)) {
                 address.add_missed(1);
             }
@@ -90,7 +90,7 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
         self.skip().await;
         if self.pace.missed() > 0 {
             if self.pace.removes() {
-                self.topic.end_subscription(self.address.id(), Ended::Removed);
+                self.hub.end_subscription(self.address.id(), Ended::Removed);
             }
             self.sender.stamped_async().await.ok();
             self.tell_gap()?.await.ok()?;
@@ -102,7 +102,7 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
 
     /// Skips messages until the subscriber has handled what it has, or until there is a reason to remove it.
     async fn skip(&mut self) {
-        let Self { topic, subscription, member, sender, batch, pace, .. } = self;
+        let Self { hub, subscription, member, sender, batch, pace, .. } = self;
         let mut caught_up = pin!(async {
             let last = sender.stamped_async().await.unwrap_or_default();
             subscription.progress.reached(last).await.ok();
@@ -118,14 +118,14 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
             }
             batch.iter().for_each(|(seq, _)| pace.miss(*seq));
             let missed = batch.drain(..).map(|(seq, it)| (Some(seq), it)).collect();
-            topic.report(missed, &topic.core.id, &pace.reason());
+            hub.report(missed, &hub.core.id, &pace.reason());
         }
     }
 
     fn tell_gap(&mut self) -> Option<Ticket> {
-        let (node, count) = (self.topic.core.id.clone(), Some(self.pace.recover()?.count));
+        let (node, count) = (self.hub.core.id.clone(), Some(self.pace.recover()?.count));
         let gap = Gap { node, count, reason: self.pace.reason(), was_silent: false };
-        self.topic.tell_gap(&self.address, gap)
+        self.hub.tell_gap(&self.address, gap)
     }
 }
 

@@ -6,14 +6,11 @@ use std::sync::Arc;
 
 use super::retained::Capacity;
 use crate::node::codec::{Message, size_of_message};
-use crate::node::link::{try_clone, unpacked};
+use crate::node::link::{Visit, try_clone, unpacked};
 use crate::{Receiver, RecvError, Seq, TryRecvError};
 
 /// How many messages one call lends.
 const MESSAGES: usize = 64;
-
-/// Is lent messages. The rare paths share this type, so a program has the engine's loop for them only once.
-pub(crate) type Visit<'a, T> = &'a mut (dyn FnMut(Seq, &T) + Send);
 
 pub(crate) struct Input<T: Message> {
     /// Stands for the subscriber in the topic's group.
