@@ -7,8 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::Seq;
 use crate::engine::Missing;
 use crate::node::codec::EncodeError;
-use crate::node::identity::NodeId;
-use crate::node::reason::Ended;
+use crate::node::{Ended, NodeId};
 
 /// How many bytes of an error's text the other node is told.
 const TEXT_MAX: usize = 300;

@@ -14,8 +14,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::time::{sleep, sleep_until, timeout};
 
-use super::dial::{ANSWER, PAUSE_MAX, PAUSE_MIN, dial, in_turn, jitter};
-use super::failure::DialError;
+use super::dial::{ANSWER, DialError, PAUSE_MAX, PAUSE_MIN, dial, in_turn, jitter};
 use super::lookup::{Host, LOOKUP_PAUSE_MAX, LOOKUP_PAUSE_MIN};
 use crate::base::{RetryPauses, log};
 use crate::node::core::Core;

@@ -7,7 +7,7 @@
 //! | file | content |
 //! |---|---|
 //! | `lookup` | addresses as users write them, and host names |
-//! | `failure`, `introduction` | why a dial fails; what extends the first frames |
+//! | `introduction` | what extends the first frames |
 //! | `serve` | the answers to what comes over a connection |
 //! | `dial`, `accept` | the two sides of a handshake |
 //! | `join` | the addresses that the node was given |
@@ -15,7 +15,6 @@
 
 mod accept;
 mod dial;
-mod failure;
 mod introduction;
 mod join;
 mod lookup;

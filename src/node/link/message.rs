@@ -8,7 +8,8 @@ use smallbox::{SmallBox, smallbox, space::S4};
 
 use super::record::Packer;
 use crate::Seq;
-use crate::node::codec::{Agreed, EncodeError, Message, size_of_message};
+use crate::node::Message;
+use crate::node::codec::{Agreed, EncodeError, size_of_message};
 use crate::sync::drop_catching;
 
 /// Is lent messages. The rare paths share this type, so a program has the engine's loop for them only once.

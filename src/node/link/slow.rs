@@ -10,9 +10,8 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep_until;
 
 use crate::Seq;
-use crate::node::loss::Undeliverable;
-use crate::node::reason::Ended;
 use crate::node::time::now;
+use crate::node::{Ended, Undeliverable};
 
 /// What a slow or dead subscriber causes. [`TopicOptions::slow`](crate::node::TopicOptions::slow) sets it.
 ///

@@ -14,8 +14,8 @@ use super::job::{AskError, Job};
 use super::work::JobReader;
 use super::{Inlets, Pool};
 use crate::engine::Selectable;
+use crate::node::Undeliverable;
 use crate::node::link::{Hub, Reporter, share};
-use crate::node::loss::Undeliverable;
 use crate::{Address, RecvError};
 
 /// How many jobs a feeder adds at once.

@@ -8,10 +8,9 @@ use super::Pool;
 use super::job::{Asker, Job, Tag};
 use super::schedule::{Recall, Schedule, Wait, move_jobs};
 use super::worker::{Duty, Health};
-use crate::node::identity::NodeId;
 use crate::node::link::discard;
-use crate::node::reason::Ended;
 use crate::node::time::now;
+use crate::node::{Ended, NodeId};
 
 /// Names a worker of a pool.
 #[derive(Clone)]

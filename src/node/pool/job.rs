@@ -7,11 +7,9 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use crate::Seq;
-use crate::node::identity::NodeId;
 use crate::node::link::AnyMessage;
 use crate::node::link::record::Label;
-use crate::node::loss::Undeliverable;
-use crate::node::reason::Ended;
+use crate::node::{Ended, NodeId, Undeliverable};
 
 /// A job moves through several queues. Above 128 bytes, each move is a call of `memcpy`.
 pub(crate) struct Job {

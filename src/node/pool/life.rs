@@ -19,10 +19,8 @@ use tokio::time::sleep;
 use super::job::AskError;
 use super::{Orphans, Period, Pool};
 use crate::engine::Selectable;
-use crate::node::event::Event;
 use crate::node::link::{Hub, Reporter};
-use crate::node::loss::Undeliverable;
-use crate::node::reason::Ended;
+use crate::node::{Ended, Event, Undeliverable};
 
 /// For how long a topic reports the jobs that an absent pool misses.
 const ABSENCE_MAX: Duration = Duration::from_secs(3600);

@@ -9,11 +9,9 @@ use super::in_flight::{InFlight, News, Question};
 use super::job::Job;
 use super::recalls::Recalls;
 use super::responder::Responder;
-use crate::node::identity::NodeId;
 use crate::node::link::record::{Label, Note, Request};
 use crate::node::link::{AnyMessage, Handover, Hub, Reception, Subscription, Supplier, Supply};
-use crate::node::loss::Undeliverable;
-use crate::node::reason::Ended;
+use crate::node::{Ended, NodeId, Undeliverable};
 
 pub(super) struct LocalWorker {
     node: NodeId,

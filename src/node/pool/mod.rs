@@ -59,11 +59,9 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, oneshot};
 
-use crate::node::identity::NodeId;
 use crate::node::link::Pace;
-use crate::node::reason::Ended;
-use crate::node::stats::{PoolStats, WorkerStats};
 use crate::node::time::now;
+use crate::node::{Ended, NodeId, PoolStats, WorkerStats};
 use crate::sync::{Mutex, unique_id};
 use crate::{Address, Clock, Progress, Seq};
 use lane_ages::LaneAges;

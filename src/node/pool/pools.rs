@@ -15,16 +15,15 @@ use super::worker::Profile;
 use super::worker_link::WorkerLink;
 use super::{Pool, Rules};
 use crate::engine::{Outcome, Selectable};
-use crate::node::codec::Message;
 use crate::node::identity::random;
 use crate::node::link::{
     Admission, Admitted, Applicant, Handover, Hub, NewLocal, Opened, Plan, ReceiverView, Route,
     Sink, Subscription, Verdict, Wrap, sink,
 };
-use crate::node::reason::Ended;
 use crate::node::registry::Stage;
 use crate::node::tasks::BoxFuture;
 use crate::node::wire::{PoolTerms, Subscribe};
+use crate::node::{Ended, Message};
 use crate::sync::Mutex;
 use crate::{Address, Receiver, Seq};
 

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use super::responder::Responder;
 use crate::engine::Activity;
+use crate::node::Ended;
 use crate::node::codec::Agreed;
 use crate::node::link::record::{Incoming, Note, Status};
 use crate::node::link::{
     Closing, Destination, Handover, Hub, Outcomes, Reception, Recipient, Subscription,
 };
-use crate::node::reason::Ended;
 use crate::node::time::now;
 use crate::node::wire::LinkEnd;
 

@@ -17,11 +17,10 @@ use std::task::{Context, Poll, Wake, Waker};
 use tokio::sync::Notify;
 
 use super::job::Response;
-use crate::node::codec::{Agreed, Message};
-use crate::node::identity::NodeId;
+use crate::node::codec::Agreed;
 use crate::node::link::record::{Incoming, Label};
 use crate::node::link::{Outcomes, Subscription, Wrap};
-use crate::node::loss::Undeliverable;
+use crate::node::{Message, NodeId, Undeliverable};
 use crate::sync::Mutex;
 use crate::{Answer, Engine, Progress, Reply, Seq, TryAnswerError};
 

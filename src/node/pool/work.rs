@@ -4,11 +4,9 @@ use std::marker::PhantomData;
 
 use super::job::{AskError, Job};
 use crate::engine::MemberOptions;
-use crate::node::codec::Message;
-use crate::node::identity::NodeId;
 use crate::node::link::{AnyMessage, Hub, Visit, try_clone, unpacked};
-use crate::node::loss::Undeliverable;
 use crate::node::tasks::BoxFuture;
+use crate::node::{Message, NodeId, Undeliverable};
 use crate::{Address, Progress, Receiver, RecvError, Seq, TryRecvError};
 
 pub(crate) trait Work: Send + Sync {

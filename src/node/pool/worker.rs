@@ -6,10 +6,9 @@ use std::task::Waker;
 use super::PREFETCH_MAX;
 use super::job::{Job, Tag, Tick};
 use crate::engine::key_hash::mix;
-use crate::node::identity::NodeId;
 use crate::node::link::share;
-use crate::node::reason::Ended;
 use crate::node::wire::PoolTerms;
+use crate::node::{Ended, NodeId};
 
 /// What a worker joins with.
 pub(crate) struct Profile {

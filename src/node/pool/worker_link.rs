@@ -14,10 +14,9 @@ use crate::Seq;
 use crate::node::codec::Agreed;
 use crate::node::link::record::{Malformed, Outgoing, Request};
 use crate::node::link::{Halt, Hub, Remote, Source, Taking};
-use crate::node::loss::Undeliverable;
 use crate::node::quic::Acknowledged;
-use crate::node::reason::Ended;
 use crate::node::wire::LinkEnd;
+use crate::node::{Ended, Undeliverable};
 
 /// A server keeps its responses until they are confirmed. That happens after so many, or after so many bytes.
 const UNCONFIRMED_MAX: usize = 64;

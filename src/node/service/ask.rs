@@ -11,10 +11,10 @@ use tokio::sync::oneshot;
 use tokio::task::unconstrained;
 
 use crate::engine::now;
-use crate::node::codec::{Format, Message};
+use crate::node::codec::Format;
 use crate::node::link::AnyMessage;
-use crate::node::loss::Undeliverable;
 use crate::node::pool::{AskError, Job, Pool, Responded, Response, Tag};
+use crate::node::{Message, Undeliverable};
 use crate::sync::{Mutex, Sleep, ThreadBudget, block_on};
 
 /// An open request: a thread [waits](Self::wait) for its answer, a task awaits it.

@@ -14,11 +14,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::engine::key_hash::hash;
-use crate::node::codec::{Codec, Encoding, Message};
-use crate::node::connect::Unreached;
+use crate::node::codec::Encoding;
 use crate::node::pool::Pool;
-use crate::node::stats::TopicStats;
 use crate::node::topic::{SubscribeOptions, Subscriber, Topic, TopicError, TopicOptions};
+use crate::node::{Codec, Message, TopicStats, Unreached};
 use crate::sync::Waiting;
 use crate::{Address, Receiver, Reply};
 

@@ -12,18 +12,15 @@ use tokio::sync::oneshot;
 
 use super::subscriber::{AnySubscribers, Retained, Subscribers};
 use crate::engine::Ending;
-use crate::node::codec::Message;
 use crate::node::core::Core;
-use crate::node::identity::NodeId;
 use crate::node::link::{
     Command, Hub, Local, Newcomer, Pace, Phase, Plan, Remote, Route, Slow, Terms, Wrap,
     is_subscriber,
 };
 use crate::node::peers::Peer;
 use crate::node::pool::{Messages, POOL_CAPACITY, Pool, Pools, Rules, Work, worker_of};
-use crate::node::reason::Ended;
 use crate::node::registry::{AnyTopic, Arrived, Past, is_shared};
-use crate::node::stats::{SubscriberStats, TopicStats};
+use crate::node::{Ended, Message, NodeId, SubscriberStats, TopicStats};
 use crate::sync::Waiting;
 use crate::{Address, Group, Progress, Receiver, Seq, Ticket};
 

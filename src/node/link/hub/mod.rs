@@ -27,17 +27,13 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
 use super::subscription::Phase;
-use crate::node::codec::Message;
 use crate::node::core::Core;
-use crate::node::event::Event;
-use crate::node::identity::NodeId;
-use crate::node::loss::{Gap, Undeliverable, Undelivered};
 use crate::node::peers::remember;
-use crate::node::reason::Ended;
 use crate::node::registry::PastLink;
 use crate::node::stats::Earlier;
 use crate::node::tasks::BoxFuture;
 use crate::node::wire::LinkEnd;
+use crate::node::{Ended, Event, Gap, Message, NodeId, Undeliverable, Undelivered};
 use crate::sync::Mutex;
 use crate::{Address, Group, Notice, Receiver, Seq, Ticket};
 use local::CloseOnDrop;

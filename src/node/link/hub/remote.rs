@@ -10,8 +10,8 @@ use super::Route;
 use super::presence::Listener;
 use crate::Address;
 use crate::engine::Backlog;
+use crate::node::Ended;
 use crate::node::peers::Peer;
-use crate::node::reason::Ended;
 use crate::node::wire::{LinkEnd, Reader, Subscribe};
 use crate::sync::Mutex;
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use crate::node::Refusal;
 use crate::node::codec::{Agreed, AnyEncoding, Offer};
-use crate::node::reason::Refusal;
 use crate::node::wire::AnswerTerms;
 
 #[derive(Clone)]

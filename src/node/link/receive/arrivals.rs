@@ -10,12 +10,10 @@ use std::sync::Arc;
 use super::destination::Destination;
 use super::reception::{Closing, Reception};
 use crate::node::codec::Agreed;
-use crate::node::event::Event;
 use crate::node::link::record::{Incoming, Label, Note, Packer, Unreadable};
 use crate::node::link::subscription::{Followed, Handover, Records, Supplier, Supply};
-use crate::node::loss::{Gap, Undeliverable};
-use crate::node::reason::Refusal;
 use crate::node::wire::LinkEnd;
+use crate::node::{Event, Gap, Refusal, Undeliverable};
 use crate::{Seq, Ticket};
 
 /// After so many bytes, the publisher should hear what is handled: it keeps the messages until then.

@@ -4,12 +4,10 @@ use std::sync::Arc;
 
 use super::reception::Reception;
 use crate::node::codec::Agreed;
-use crate::node::identity::NodeId;
 use crate::node::link::hub::{Hub, other_codec};
 use crate::node::link::subscription::{Followed, History, Outcomes, Sink, Start, Subscription};
-use crate::node::loss::{Gap, Undeliverable};
-use crate::node::reason::{Ended, Refusal};
 use crate::node::wire::{PublisherTerms, Subscribe};
+use crate::node::{Ended, Gap, NodeId, Refusal, Undeliverable};
 use crate::{Address, Ticket};
 
 /// What the links of one subscription need to know of its subscriber.

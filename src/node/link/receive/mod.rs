@@ -34,15 +34,13 @@ use tokio::time::sleep;
 use super::subscription::{Followed, History, Newcomer, Phase, Standing, Start};
 use crate::Seq;
 use crate::node::core::GOODBYE;
-use crate::node::event::Event;
 use crate::node::identity::random;
-use crate::node::loss::Undeliverable;
 use crate::node::peers::Peer;
-use crate::node::reason::{Ended, Refusal};
 use crate::node::wire::readiness::when_woken;
 use crate::node::wire::{
     FrameError, LinkEnd, PublisherTerms, SUBSCRIBE, Subscribed, read_frame, write_frame,
 };
+use crate::node::{Ended, Event, Refusal, Undeliverable};
 use arrivals::{Arrivals, Failure};
 use stream::{Stop, Stream, announce};
 

@@ -11,9 +11,9 @@ use tokio::time::{Sleep, sleep};
 
 use super::arrivals::{Arrivals, Failure};
 use crate::Seq;
+use crate::node::Ended;
 use crate::node::link::record::{Incoming, Unreadable};
 use crate::node::link::subscription::{Followed, Phase};
-use crate::node::reason::Ended;
 use crate::node::time::now;
 use crate::node::wire::readiness::{Readiness, when_woken};
 use crate::node::wire::{LinkEnd, Reader, skip_to_end};

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use super::destination::{Destination, Recipient};
 use super::follow;
-use crate::node::identity::NodeId;
 use crate::node::link::hub::{Follow, Hub, Local, ReceiverView, Route};
 use crate::node::link::subscription::{Newcomer, Sink, Subscription};
 use crate::node::peers::Peer;
-use crate::node::reason::Ended;
 use crate::node::registry::Stage;
+use crate::node::{Ended, NodeId};
 use crate::sync::Mutex;
 use crate::{Address, Seq};
 

@@ -5,15 +5,13 @@ use std::sync::Arc;
 use super::Publishing;
 use super::source::Source;
 use crate::node::codec::Agreed;
-use crate::node::event::Event;
-use crate::node::identity::NodeId;
 use crate::node::link::hub::{Command, Hub, Remote, Route, other_codec};
 use crate::node::link::record::Outgoing;
 use crate::node::peers::remember;
 use crate::node::quic::Limits;
-use crate::node::reason::{Ended, Refusal};
 use crate::node::registry::Arrived;
 use crate::node::wire::{LinkEnd, PublisherTerms, Subscribe, Subscribed, encode_frame};
+use crate::node::{Ended, Event, NodeId, Refusal};
 use crate::{Address, Seq};
 
 /// Gives a subscriber on another node its route, and its link an account.

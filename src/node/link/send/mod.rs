@@ -28,9 +28,9 @@ use tokio::time::timeout;
 
 use super::hub::{Command, Commands, Hub, Remote};
 use super::record::Request;
+use crate::node::Ended;
 use crate::node::core::GOODBYE;
 use crate::node::peers::Place;
-use crate::node::reason::Ended;
 use crate::node::tasks::BoxFuture;
 use crate::node::wire::readiness::{Readiness, when_woken};
 use crate::node::wire::{Question, Reader, StreamEnd, ask_for_subscription, skip_to_end};

@@ -5,8 +5,8 @@ use smallbox::space::S64;
 use tokio::sync::oneshot;
 
 use crate::engine::Backlog;
+use crate::node::Ended;
 use crate::node::link::record::{Malformed, Request};
-use crate::node::reason::Ended;
 use crate::node::tasks::{BoxFuture, InlineFuture};
 
 /// Why an account takes nothing more.

@@ -10,7 +10,7 @@ use super::outcomes::Outcomes;
 use super::sink::{Sink, Supply};
 use crate::Seq;
 use crate::engine::Activity;
-use crate::node::identity::NodeId;
+use crate::node::NodeId;
 use crate::node::time::now;
 
 pub(crate) struct Handover {

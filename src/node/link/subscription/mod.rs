@@ -36,10 +36,8 @@ use std::sync::{Arc, LazyLock, Weak};
 use tokio::sync::{Notify, watch};
 
 use crate::engine::Activity;
-use crate::node::identity::NodeId;
-use crate::node::loss::{Gap, Undeliverable};
 use crate::node::peers::Peer;
-use crate::node::reason::Ended;
+use crate::node::{Ended, Gap, NodeId, Undeliverable};
 use crate::sync::Mutex;
 use crate::{Progress, Receiver, Seq};
 use frontier::Frontier;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tokio::sync::Notify;
 
 use super::Subscription;
-use crate::node::loss::Undeliverable;
+use crate::node::Undeliverable;
 use crate::{Progress, Seq};
 
 pub(crate) trait Outcomes: Any + Send + Sync {

@@ -5,7 +5,7 @@ use std::hash::Hasher;
 use fnv::FnvHasher;
 
 use crate::Seq;
-use crate::node::identity::NodeId;
+use crate::node::NodeId;
 use crate::node::wire::PoolTerms;
 
 #[derive(Clone, Debug, Default)]

@@ -13,8 +13,8 @@ use super::Subscription;
 use super::outcomes::Outcomes;
 use crate::engine::Outcome;
 use crate::node::link::record::Incoming;
-use crate::node::loss::{Undeliverable, recall_cause};
-use crate::node::reason::Ended;
+use crate::node::loss::recall_cause;
+use crate::node::{Ended, Undeliverable};
 use crate::sync::Mutex;
 use crate::{Progress, Seq};
 

@@ -2,7 +2,7 @@
 
 use super::outcomes::Outcomes;
 use crate::Seq;
-use crate::node::identity::NodeId;
+use crate::node::NodeId;
 use crate::node::link::record::Label;
 
 /// A message with its origin. [`Topic::subscribe_with_origin`](crate::node::Topic::subscribe_with_origin) yields

@@ -8,11 +8,11 @@ use smallbox::{smallbox, space::S16};
 
 use super::outcomes::Outcomes;
 use super::received::Wrap;
-use crate::node::codec::{Agreed, Message};
-use crate::node::identity::NodeId;
+use crate::node::codec::Agreed;
 use crate::node::link::message::AnyMessage;
 use crate::node::link::record::{Incoming, Label, Packer, Record, Unreadable};
 use crate::node::tasks::InlineFuture;
+use crate::node::{Message, NodeId};
 use crate::{Sender, Seq, Source};
 
 /// Where the messages of a run come from.

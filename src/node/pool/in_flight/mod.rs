@@ -13,15 +13,11 @@
 //! The drop removes the worker. So a task that returns early, panics or is cancelled gives back what is unfinished: a
 //! job goes to another worker or is undelivered, and a request ends with an error.
 //!
-//! `held` has the jobs, and `watch` the time and what the worker has answered. `questions` decides what the worker is
-//! asked, and `timers` when.
+//! `held` has the jobs, and `watch` the time and what the worker has answered. `timers` says when it is asked.
 
 mod held;
-mod questions;
 mod timers;
 mod watch;
-
-pub(crate) use questions::Question;
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -31,16 +27,15 @@ use std::task::{Poll, ready};
 use super::feeder::join_group;
 use super::handle::WorkerHandle;
 use super::job::{AskError, Job, Responded, Response, Retry, Tag};
-use super::schedule::Recall;
+use super::schedule::{Recall, Wait};
 use super::worker::{Health, Profile};
 use super::{Pool, Rules};
 use crate::Address;
 use crate::engine::Selectable;
-use crate::node::identity::NodeId;
-use crate::node::link::record::Request;
+use crate::node::link::record::{Request, Status};
 use crate::node::link::{Hub, Reporter, discard};
-use crate::node::loss::{Undeliverable, is_recall};
-use crate::node::reason::Ended;
+use crate::node::loss::is_recall;
+use crate::node::{Ended, NodeId, Undeliverable};
 use held::HeldJobs;
 use timers::Timers;
 use watch::Watch;
@@ -50,11 +45,11 @@ const JOBS: usize = 1024;
 /// A worker counts as failing after so many refusals in a row.
 const REFUSALS_MAX: u32 = 2;
 
-pub(crate) struct InFlight {
+pub(super) struct InFlight {
     hub: Arc<Hub>,
     /// Keeps the receivers of what is undelivered open until the last report.
     _reporter: Reporter,
-    pub(crate) worker: WorkerHandle,
+    pub(super) worker: WorkerHandle,
     /// The worker's node.
     node: NodeId,
     /// Names the worker among the topic's subscribers. Its receiver has gone, so it refuses senders.
@@ -92,7 +87,7 @@ enum Closing {
 
 /// Why the link of a worker has woken.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum News {
+pub(super) enum News {
     Jobs,
     /// The workers may have changed, or an ask may be abandoned. There may be jobs, too.
     Change,
@@ -103,7 +98,7 @@ pub(crate) enum News {
 
 impl InFlight {
     /// Adds a worker to a pool.
-    pub(crate) fn new(hub: &Arc<Hub>, pool: Arc<Pool>, profile: Profile) -> Self {
+    pub(super) fn new(hub: &Arc<Hub>, pool: Arc<Pool>, profile: Profile) -> Self {
         let node = profile.node.clone();
         let name = hub.core.engine.options().name(format!("{} at {node}", hub.name));
         let name = name.receiver().expect("the capacity is valid").address();
@@ -146,22 +141,22 @@ impl InFlight {
         &self.worker.pool.rules
     }
 
-    pub(crate) fn address(&self) -> Address<()> {
+    pub(super) fn address(&self) -> Address<()> {
         self.name.clone()
     }
 
     /// How many jobs the worker was given.
-    pub(crate) fn given(&self) -> u64 {
+    pub(super) fn given(&self) -> u64 {
         self.held.given()
     }
 
-    pub(crate) fn unfinished(&self) -> u64 {
+    pub(super) fn unfinished(&self) -> u64 {
         self.held.len() as u64
     }
 
     /// Waits for news. If the worker `can_take` jobs, these are moved to `jobs`. The caller [holds](Self::hold) them,
     /// and then calls [`review`](Self::review). Cancel safe.
-    pub(crate) async fn news(
+    pub(super) async fn news(
         &mut self,
         can_take: bool,
         jobs: &mut VecDeque<Job>,
@@ -182,7 +177,7 @@ impl InFlight {
 
     /// Takes all of `jobs`, and has each one sent to the worker with its index. `send` returns how many bytes that has
     /// taken, and a job is given up if it fails. The jobs beyond the limit in bytes return to the pool.
-    pub(crate) fn hold(
+    pub(super) fn hold(
         &mut self,
         jobs: &mut VecDeque<Job>,
         mut send: impl FnMut(u64, &Job) -> Result<usize, Undeliverable>,
@@ -255,7 +250,7 @@ impl InFlight {
 
     // ── what the worker says ───────────────────────────────────────────────────────────────────────────────
 
-    pub(crate) fn handle_request(&mut self, request: &Request) {
+    pub(super) fn handle_request(&mut self, request: &Request) {
         match *request {
             Request::Acknowledged(jobs) => {
                 self.overdue.retain(|index| *index >= jobs);
@@ -303,7 +298,7 @@ impl InFlight {
     }
 
     /// Passes a response to its asker. Another stream may have brought it before.
-    pub(crate) fn respond(&mut self, index: u64, response: Response) {
+    pub(super) fn respond(&mut self, index: u64, response: Response) {
         let Some(mut job) = self.release(index) else { return };
         if let Response::Recalled = response {
             return self.return_unbegun(job);
@@ -333,7 +328,7 @@ impl InFlight {
     }
 
     /// Returns the indices of the requests that were abandoned since the last call.
-    pub(crate) fn find_abandoned(&mut self) -> Vec<u64> {
+    pub(super) fn find_abandoned(&mut self) -> Vec<u64> {
         self.held
             .iter_mut()
             .filter_map(|(index, job)| job.note_abandoned().then_some(index))
@@ -341,12 +336,12 @@ impl InFlight {
     }
 
     /// Returns the indices of all requests of a server that are known to be abandoned.
-    pub(crate) fn abandoned(&self) -> impl Iterator<Item = u64> {
+    pub(super) fn abandoned(&self) -> impl Iterator<Item = u64> {
         self.held.iter().filter(|(_, job)| job.tag.is_abandoned).map(|(index, _)| index)
     }
 
     /// Tells the pool what has changed, so that the worker has credit again.
-    pub(crate) fn update(&mut self) {
+    pub(super) fn update(&mut self) {
         if !self.finished.is_empty() {
             self.watch.note_finished(self.finished.len());
             self.timers.hurry();
@@ -365,7 +360,7 @@ impl InFlight {
     }
 
     /// Returns whether the worker has to be told now that no further job comes. The call follows an update.
-    pub(crate) fn take_completion(&mut self) -> bool {
+    pub(super) fn take_completion(&mut self) -> bool {
         if self.closing == Closing::Idle {
             self.closing =
                 if self.worker.try_complete() { Closing::Complete } else { Closing::Asked };
@@ -378,7 +373,7 @@ impl InFlight {
     }
 
     /// Removes the worker, for this reason. Returns how many jobs are given up with it.
-    pub(crate) fn end(&mut self, reason: Ended) -> u64 {
+    pub(super) fn end(&mut self, reason: Ended) -> u64 {
         self.has_ended = true;
         let (hub, worker, node) = (self.hub.clone(), self.worker.clone(), self.node.clone());
         // First this: the worker gets no further job, and no key moves twice.
@@ -406,5 +401,128 @@ impl Drop for InFlight {
         if !self.has_ended {
             self.end(Ended::Down);
         }
+    }
+}
+
+/// What the link has to ask the worker's node. Each has the count of the jobs that the worker was given before.
+#[derive(Clone, Copy)]
+pub(super) enum Question {
+    Recall(u64),
+    Query(u64),
+}
+
+/// What the link of a worker asks: queries, and recalls. Its ticks also enforce the time limits.
+impl InFlight {
+    fn needs_ticks(&self) -> bool {
+        self.held.len() > 0
+            || self.health.has_just_refused
+            || self.may_hang()
+            || self.health.is_paused && !self.watch.is_quiet()
+            || self.watch.has_delayed_retry()
+    }
+
+    /// Whether only the answer to a new query lets the link go on.
+    fn needs_early_query(&self) -> bool {
+        (self.health.is_full || self.closing == Closing::Asked) && self.watch.open_query().is_none()
+    }
+
+    /// Repeats the overdue jobs, and decides what the worker has to be asked. At a tick, `has_moved` says that the
+    /// connection has delivered a part of a backlog.
+    pub(super) fn review(&mut self, news: News, has_moved: bool) -> Option<Question> {
+        let (cause, wants_status) = match news {
+            News::Jobs => return None,
+            News::Change => (self.find_recall(None), self.worker.take_survey()),
+            News::Query => (None, true),
+            News::Tick => (
+                self.tick(has_moved),
+                self.held.has_unbegun() || self.may_hang() || self.needs_early_query(),
+            ),
+        };
+        match cause.and_then(|cause| self.begin_recall(cause)) {
+            Some(jobs) => Some(Question::Recall(jobs)),
+            None if wants_status => self.watch.begin_query(self.held.given()).map(Question::Query),
+            None => None,
+        }
+    }
+
+    /// Returns the questions that a new stream has to repeat.
+    pub(super) fn open_questions(&self) -> impl Iterator<Item = Question> + use<> {
+        let recall = self.recall.map(|(jobs, _)| Question::Recall(jobs));
+        recall.into_iter().chain(self.watch.open_query().map(Question::Query))
+    }
+
+    fn handle_status(&mut self, status: Status) {
+        if self.watch.handle_status(status) {
+            self.held.note_begun(status.begun_below, self.watch.now());
+            self.held.note_waiting(status.query);
+            if self.closing == Closing::Asked && status.is_idle && !self.held.has_unbegun() {
+                self.closing = Closing::Idle;
+            }
+            self.survey_if_waiting();
+        }
+    }
+
+    /// Whether the keys of a paused worker have to move if it stays away. It may hang in a job of another publisher.
+    fn may_hang(&self) -> bool {
+        self.health.is_paused && self.watch.has_limit()
+    }
+
+    /// Returns the cause of a recall, if one is due.
+    fn tick(&mut self, has_moved: bool) -> Option<Recall> {
+        let is_awaited = self.held.has_unbegun() || self.health.is_paused;
+        self.watch.tick(is_awaited, self.held.len() > 0, has_moved);
+        self.health.has_just_refused = false;
+        while let Some((index, job)) = self.held.pop_if(|since| self.watch.is_overdue(since)) {
+            self.overdue.push(index);
+            self.repeat(index, job, &Undeliverable::TimedOut);
+        }
+        if self.watch.is_silent() {
+            self.held.note_waiting(self.held.given());
+            self.survey_if_waiting();
+        }
+        self.update();
+
+        let given_at = self.held.first_unbegun_at();
+        let wait = given_at.and_then(|given_at| self.watch.wait_since(given_at));
+        self.worker.note_tick(wait.is_some());
+        if self.has_overdue_unbegun() {
+            return Some(Recall::Forced);
+        }
+        self.find_recall(wait.filter(|_| !self.watch.is_in_transit()))
+    }
+
+    fn find_recall(&self, wait: Option<Wait>) -> Option<Recall> {
+        if self.health.is_paused {
+            return None;
+        }
+        self.worker.find_recall(self.held.unbegun(), wait)
+    }
+
+    /// Whether a job was repeated that a silent worker may still begin.
+    fn has_overdue_unbegun(&self) -> bool {
+        self.overdue.iter().any(|index| !self.held.has_begun(*index))
+    }
+
+    /// Has the other workers asked what they do, if one of them could take a job of this one.
+    fn survey_if_waiting(&self) {
+        if self.held.unbegun().any(|job| job.tag.key.is_none()) {
+            self.worker.survey();
+        }
+    }
+
+    /// Returns the count of the recall, if the worker has to be asked for one.
+    fn begin_recall(&mut self, cause: Recall) -> Option<u64> {
+        if self.health.is_paused {
+            return None;
+        }
+        let jobs = self.held.given();
+        let has_unbegun = self.held.has_unbegun() || self.has_overdue_unbegun();
+
+        // The pool takes back what it has assigned, and the link has not taken.
+        self.health.is_paused = true;
+        self.update();
+        self.health.is_paused = has_unbegun;
+        self.recall = has_unbegun.then_some((jobs, cause));
+        has_unbegun.then_some(jobs)
     }
 }

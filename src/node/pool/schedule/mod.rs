@@ -14,21 +14,17 @@
 //! - A worker holds one repeated job at a time. A job that ends each of its workers then uses up only its own repeats.
 //!   A repeated job that waits blocks only the later jobs of its key.
 //!
-//! `repeats` decides where a repeated job goes, and `balance` which jobs leave the worker at which they wait. `space`
-//! says how full the queues are.
+//! `balance` decides which jobs leave the worker at which they wait.
 
 mod balance;
-mod repeats;
-mod space;
 
 pub(crate) use balance::{Recall, Wait};
-pub(crate) use space::QueueId;
 
 use std::collections::VecDeque;
 use std::collections::hash_map::{Entry, HashMap};
 use std::time::Instant;
 
-use super::job::{Job, Tag};
+use super::job::{Job, Retry, Tag};
 use super::worker::{Duty, Health, Worker};
 use crate::sync::WakeUps;
 
@@ -412,5 +408,155 @@ pub(super) fn move_jobs(from: &mut VecDeque<Job>, max: usize, to: &mut VecDeque<
         std::mem::swap(from, to);
     } else {
         to.extend(from.drain(..max.min(from.len())));
+    }
+}
+
+/// Which worker gets a repeated job without a key.
+///
+/// A worker that has not tried the job is the best choice, but it may hang. A worker that has tried it may be broken,
+/// and then always looks free. So beside an untried worker, the job returns there only after a delay, and its last try
+/// waits for the untried worker. But jobs that fail everywhere must not fill the pool. So a worker that has shown by
+/// another job that it works gets the last try, too, while each untried worker is quiet.
+impl Schedule {
+    /// Returns the workers that get new jobs, do not hang, and have not failed at this job.
+    pub(crate) fn untried(&self, job: &Job) -> impl Iterator<Item = &Worker> {
+        self.eligible().filter(|worker| job.retry_at(worker.id).is_none())
+    }
+
+    /// Whether the failures of a job allow it to go to this worker now.
+    pub(super) fn may_try(&self, worker: &Worker, job: &Job) -> bool {
+        let Some(retry) = job.retry_at(worker.id) else { return true };
+        let is_working = job.is_passed_by(worker.id, worker.health.finished_below);
+        let outlasts = |other: &Worker| is_working && other.health.is_quiet;
+        match *retry {
+            Retry::From(tick) => {
+                let is_due = tick <= worker.health.retries_due && !worker.health.hangs;
+                self.untried(job).all(|other| is_due && (!job.tag.is_last_try || outlasts(other)))
+            }
+            // The link does not send the job, and reports it with this worker's reason. Another worker may have a newer
+            // type, so the job waits for that one unless the repeated jobs begin to fill the pool.
+            Retry::Never(_) => self.eligible().all(|other| {
+                matches!(job.retry_at(other.id), Some(Retry::Never(_)))
+                    || self.has_excess_repeats() && outlasts(other)
+            }),
+        }
+    }
+
+    pub(super) fn assign_repeated(&mut self, duty: Duty) {
+        let mut at = 0;
+        while let Some(job) = self.repeated.get(at) {
+            let Some(allowed) = self.find_free(duty, job.tag, |it| self.may_try(it, job)) else {
+                if self.find_free(duty, job.tag, |_| true).is_none() {
+                    return;
+                }
+                at += 1;
+                continue;
+            };
+            let untried = self.find_free(duty, job.tag, |it| job.retry_at(it.id).is_none());
+            let job = self.repeated.remove(at).expect("it was found");
+            self.give(untried.unwrap_or(allowed), job);
+        }
+    }
+}
+
+/// The repeated jobs that wait do not count, up to so many times what the workers could hold. So the memory stays
+/// bounded if the workers fail at each job.
+const FREE_REPEATS: usize = 4;
+
+/// Names the queue in which a job would wait.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum QueueId {
+    Unkeyed,
+    /// For the keys that this worker owns.
+    Owner(u64),
+    /// For the keys that have moved away from this worker, which has yet to finish their jobs.
+    Holder(u64),
+}
+
+/// How full the queues of a schedule are, for the limits of its pool.
+///
+/// Repeated jobs run one at a time on each worker. If they counted, they would keep new jobs from the free threads.
+/// Neither do the jobs count that only `unhandled_max` keeps from their workers.
+impl Schedule {
+    fn free_repeats(&self) -> usize {
+        self.repeats.min(FREE_REPEATS * self.prefetch_peak)
+    }
+
+    /// Whether some of the repeated jobs count for the capacity.
+    pub(super) fn has_excess_repeats(&self) -> bool {
+        self.repeats > self.free_repeats()
+    }
+
+    fn withheld(&self) -> usize {
+        self.workers.iter().map(Worker::withheld).sum()
+    }
+
+    /// Returns how many of the waiting jobs count for the capacity.
+    pub(crate) fn backlog(&self) -> usize {
+        (self.waiting - self.free_repeats()).saturating_sub(self.withheld())
+    }
+
+    /// Returns the bytes of the repeated jobs that wait.
+    pub(crate) fn repeat_bytes(&self) -> usize {
+        self.repeat_bytes
+    }
+
+    pub(crate) fn has_worker_without_jobs(&self) -> bool {
+        self.eligible().any(|worker| worker.held == 0 && worker.credit() > 0)
+    }
+
+    /// Whether a worker holds a job for so long that a query has found it.
+    pub(crate) fn has_slow_worker(&self) -> bool {
+        self.workers.iter().any(|worker| worker.health.running + worker.health.waiting.jobs > 0)
+    }
+
+    fn owner(&self, key: Option<u64>) -> Option<&Worker> {
+        Some(&self.workers[self.owner_of(key?)?])
+    }
+
+    /// Returns the queue that a new job with this key would join.
+    pub(crate) fn queue_id(&self, key: Option<u64>) -> QueueId {
+        let Some(owner) = self.owner(key) else { return QueueId::Unkeyed };
+        self.former_owner(key, owner).map_or(QueueId::Owner(owner.id), QueueId::Holder)
+    }
+
+    /// Returns how many jobs that count a new one with this key would wait behind.
+    pub(crate) fn ahead_of(&self, key: Option<u64>) -> usize {
+        let owner = self.owner(key);
+        let withheld = owner.map_or_else(|| self.withheld(), Worker::withheld);
+        let ahead = match owner {
+            Some(owner) => {
+                owner.keyed.len()
+                    + owner.deferred.len()
+                    + self.parked(key, owner).map(Vec::len).sum::<usize>()
+            }
+            None => self.unkeyed.len() + self.repeated.len(),
+        };
+        ahead.saturating_sub(self.free_repeats() + withheld)
+    }
+
+    /// Returns the worker that still holds jobs of a key, unless that is its `owner`.
+    fn former_owner(&self, key: Option<u64>, owner: &Worker) -> Option<u64> {
+        Some(self.holders.get(&key?)?.worker).filter(|holder| *holder != owner.id)
+    }
+
+    /// Returns the jobs that wait for the same former owner as a job with this key, one list for each key.
+    fn parked(&self, key: Option<u64>, owner: &Worker) -> impl Iterator<Item = &Vec<Job>> {
+        let of_worker = |worker| self.holders.values().filter(move |it| it.worker == worker);
+        self.former_owner(key, owner).into_iter().flat_map(of_worker).map(|holder| &holder.parked)
+    }
+
+    /// Whether a new job with this key would go to a worker that has less than its even share of `bytes_max`.
+    pub(crate) fn is_within_share(&self, key: Option<u64>, bytes_max: usize) -> bool {
+        let share = bytes_max.div_ceil(self.workers.len().max(1));
+        if let Some(owner) = self.owner(key) {
+            let waiting =
+                owner.keyed.iter().chain(&owner.deferred).chain(self.parked(key, owner).flatten());
+            return owner.held_bytes + waiting.map(|job| job.tag.bytes as usize).sum::<usize>()
+                < share;
+        }
+
+        let is_starved = |worker: &Worker| worker.credit() > 0 && worker.held_bytes < share;
+        self.unkeyed.is_empty() && self.eligible().any(is_starved)
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::node::codec::Message;
+use crate::node::Message;
 use crate::node::core::Core;
 use crate::node::link::Hub;
 use crate::sync::{Waiting, block_on_timeout};

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use crate::engine::key_hash::hash;
 use crate::engine::refuse_clone;
-use crate::node::codec::Message;
+use crate::node::Message;
 use crate::node::connect::ask_for_subscriptions;
 use crate::node::link::Hub;
 use crate::{Broadcaster, SendError, SendTimeoutError, TrySendError};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::Publisher;
 use super::call::{Call, Handle};
 use crate::engine::key_hash::hash;
-use crate::node::codec::Message;
+use crate::node::Message;
 use crate::node::link::Hub;
 use crate::{SendError, SendTimeoutError, SharedBroadcaster, TrySendError};
 

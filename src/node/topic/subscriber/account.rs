@@ -19,15 +19,14 @@ use super::copies::Copies;
 use super::input::Input;
 use crate::Seq;
 use crate::engine::Backlog;
-use crate::node::codec::{Agreed, EncodeError, Format, Message};
+use crate::node::codec::{Agreed, EncodeError, Format};
 use crate::node::link::record::{Entry, Malformed, Outgoing, Request};
 use crate::node::link::{
     Halt, Hub, Missed, Pace, Remote, Reporter, Source, Taking, Visit, try_clone,
 };
-use crate::node::loss::Undeliverable;
-use crate::node::reason::Ended;
 use crate::node::tasks::BoxFuture;
 use crate::node::wire::LinkEnd;
+use crate::node::{Ended, Message, Undeliverable};
 
 /// A chunk has about so many bytes.
 const CHUNK: usize = 32 << 10;

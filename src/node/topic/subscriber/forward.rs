@@ -6,11 +6,9 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use crate::node::codec::Message;
 use crate::node::link::record::Label;
 use crate::node::link::{Hub, Pace, Subscription, Visit, Wrap, push, try_clone};
-use crate::node::loss::Gap;
-use crate::node::reason::Ended;
+use crate::node::{Ended, Gap, Message};
 use crate::{Address, Receiver, RecvError, Sender, Seq, Ticket};
 
 /// How many messages are forwarded at once.

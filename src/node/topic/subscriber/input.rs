@@ -5,7 +5,8 @@ use std::future::pending;
 use std::sync::Arc;
 
 use super::retained::Capacity;
-use crate::node::codec::{Message, size_of_message};
+use crate::node::Message;
+use crate::node::codec::size_of_message;
 use crate::node::link::{Visit, try_clone, unpacked};
 use crate::{Receiver, RecvError, Seq, TryRecvError};
 

@@ -1,13 +1,13 @@
 //! A plain subscriber's end of a link. The publisher sends ahead up to a limit in bytes, and recalls nothing.
 
 use crate::engine::Activity;
+use crate::node::Ended;
 use crate::node::codec::Agreed;
 use crate::node::link::record::Note;
 use crate::node::link::{
     Closing, Destination, Handover, Outcomes, Reception, Recipient, Subscription,
 };
 use crate::node::quic::Limits;
-use crate::node::reason::Ended;
 
 /// The most that a publisher may state as its limit.
 const BACKLOG_MAX: u64 = 1 << 30;

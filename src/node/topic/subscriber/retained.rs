@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use crate::engine::{MemberOptions, Selectable};
-use crate::node::codec::{Message, size_of_message};
+use crate::node::Message;
+use crate::node::codec::size_of_message;
 use crate::node::link::{discard, unpacked};
 use crate::sync::Mutex;
 use crate::{Group, Receiver, RecvError, Seq};
