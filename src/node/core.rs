@@ -9,17 +9,15 @@ use quinn::{AsyncUdpSocket, Connection, RecvStream, SendStream};
 use super::access::Keys;
 use super::event::{Event, Feed};
 use super::gossip::Gossip;
-use super::identity::NodeId;
 use super::monitor::Monitors;
 use super::peers::{Peer, Peers};
 use super::quic::{Limits, Transport};
-use super::reason::Refusal;
 use super::registry::Registry;
 use super::socket::{OwnAddress, Port, canonical};
 use super::start_up::StartUp;
-use super::stats::{NodeStats, PeerStats};
 use super::tasks::Tasks;
 use super::wire::{Reader, Subscribed, write_frame};
+use super::{NodeId, NodeStats, PeerStats, Refusal};
 use crate::Engine;
 
 /// How long the end of a node may take, besides what its user allows.
@@ -30,6 +28,9 @@ pub(super) const GOODBYE: Duration = Duration::from_millis(500);
 /// Each part keeps its own state, and has its own locks.
 pub(crate) struct Core {
     pub(crate) id: NodeId,
+    pub(super) cluster: String,
+    /// The address that the node had at its start.
+    pub(super) first_address: SocketAddr,
     pub(super) engine: Engine,
     pub(super) limits: Limits,
     pub(crate) tasks: Tasks,
@@ -58,7 +59,7 @@ impl Core {
 
     /// Returns the address of the socket. After the end, it is the node's address at its start.
     pub(super) fn listens_at(&self) -> SocketAddr {
-        self.port.local_addr().unwrap_or_else(|_| self.transport.address())
+        self.port.local_addr().unwrap_or(self.first_address)
     }
 
     /// Whether a dial of this address would reach this node itself.

@@ -15,9 +15,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::identity::NodeId;
-use super::stats::NodeStats;
 use super::time::real_now;
+use super::{NodeId, NodeStats};
 use crate::sync::{Sleep, Waiting};
 
 /// How long after the node's start a publisher waits at most.

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use smallbox::SmallBox;
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
 /// Each type of message has tasks of its own types. With a box, a program has tokio's code for a task only once.
@@ -14,6 +14,17 @@ pub(super) type BoxFuture<'a, R> = Pin<Box<dyn Future<Output = R> + Send + 'a>>;
 
 /// The future of a call that is made for each message. It needs no allocation if it is no larger than `Space`.
 pub(super) type InlineFuture<'a, R, Space> = SmallBox<dyn Future<Output = R> + Send + 'a, Space>;
+
+/// Waits until something `holds`. Each change of that has to wake all waiters of `changed`.
+pub(super) async fn wait_until(changed: &Notify, holds: impl Fn() -> bool) {
+    loop {
+        let change = changed.notified();
+        if holds() {
+            return;
+        }
+        change.await;
+    }
+}
 
 pub(crate) struct Tasks {
     runtime: Handle,

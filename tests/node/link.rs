@@ -88,7 +88,7 @@ impl Link {
         self.to_publisher.extend(Incoming::acknowledge(handled));
         let len = most.min(self.to_publisher.len());
         let arrived: Vec<u8> = self.to_publisher.drain(..len).collect();
-        self.outgoing.handle_data(&arrived).unwrap()
+        hear(&mut self.outgoing, &arrived).unwrap()
     }
 
     /// What is on its way is lost, and another stream takes over.
@@ -174,7 +174,9 @@ fn the_messages_that_are_not_handled_come_back() {
         link.acknowledge(acknowledged, usize::MAX);
         link.push(11);
         let mut rest = Vec::new();
-        link.outgoing.end(|message| rest.push(message.to_vec()));
+        link.outgoing.flush();
+        let kept = link.outgoing.kept_from(link.outgoing.acknowledged());
+        rest.extend(kept.map(|entry| entry.bytes.to_vec()));
         let expected: Vec<_> = (acknowledged + 1..=11).map(|seq| body(Seq::new(seq))).collect();
         assert_eq!(rest, expected);
     }
@@ -203,7 +205,7 @@ fn requests_may_arrive_in_pieces() {
     let all = [Incoming::acknowledge(200), Incoming::want(Seq::new(1 << 40)), Incoming::stop()];
     let mut requests = Vec::new();
     for byte in all.concat() {
-        requests.extend(link.outgoing.handle_data(&[byte]).unwrap());
+        requests.extend(hear(&mut link.outgoing, &[byte]).unwrap());
     }
     let expected = [Request::Acknowledged(200), Request::Wanted(Seq::new(1 << 40)), Request::Stop];
     assert_eq!(requests, expected);
@@ -222,9 +224,9 @@ fn a_status_arrives_unless_it_names_jobs_that_were_not_sent() {
         is_idle: true,
     };
     assert_eq!(status.to_request()[..4], [22, 14, 2, 3]);
-    assert_eq!(link.outgoing.handle_data(&status.to_request()), Ok(vec![Request::Status(status)]));
+    assert_eq!(hear(&mut link.outgoing, &status.to_request()), Ok(vec![Request::Status(status)]));
     let ahead = Status { begun_below: 4, ..status };
-    assert_eq!(link.outgoing.handle_data(&ahead.to_request()), Err(Malformed));
+    assert_eq!(hear(&mut link.outgoing, &ahead.to_request()), Err(Malformed));
 }
 
 /// What a peer with other plans could send.
@@ -234,10 +236,10 @@ fn nonsense_is_refused_and_takes_no_memory() {
     link.push(1);
     link.write();
     assert_eq!(link.outgoing.resume(2), Err(Malformed)); // more than was sent
-    assert_eq!(link.outgoing.handle_data(&Incoming::acknowledge(2)), Err(Malformed));
+    assert_eq!(hear(&mut link.outgoing, &Incoming::acknowledge(2)), Err(Malformed));
     // An unknown kind, and a number without end.
     for nonsense in [&[9][..], &[1, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255]] {
-        assert_eq!(Outgoing::new(Seq::ZERO).handle_data(nonsense), Err(Malformed));
+        assert_eq!(hear(&mut Outgoing::new(Seq::ZERO), nonsense), Err(Malformed));
     }
 
     let read = |bytes: &[u8]| {
@@ -265,10 +267,17 @@ fn random_bytes_end_in_an_error_or_in_records() {
     for _ in 0..20_000 {
         let bytes: Vec<u8> = (0..rng.usize(0..40)).map(|_| rng.u8(..)).collect();
         let mut outgoing = Outgoing::new(Seq::ZERO);
-        outgoing.handle_data(&bytes).ok();
+        hear(&mut outgoing, &bytes).ok();
         let mut incoming = Incoming::new(Seq::ZERO, 100);
         incoming.free_space()[..bytes.len()].copy_from_slice(&bytes);
         incoming.add_received(bytes.len());
         while let Ok(Some(_)) = incoming.next_record() {}
     }
+}
+
+/// Handles bytes from the subscriber, as an account does. Returns what they ask for.
+fn hear(outgoing: &mut Outgoing, data: &[u8]) -> Result<Vec<Request>, Malformed> {
+    let requests = outgoing.read_requests(data)?;
+    requests.iter().try_for_each(|request| outgoing.handle_request(request))?;
+    Ok(requests)
 }

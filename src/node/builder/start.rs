@@ -22,7 +22,7 @@ use crate::node::gossip::Gossip;
 use crate::node::identity::{Contact, NodeId, is_name, random, random_name};
 use crate::node::monitor::Monitors;
 use crate::node::peers::Peers;
-use crate::node::quic::{Configs, Transport, endpoint_config};
+use crate::node::quic::{Transport, endpoint_config};
 use crate::node::registry::Registry;
 use crate::node::socket::{OwnAddress, Port};
 use crate::node::start_up::StartUp;
@@ -59,7 +59,6 @@ impl Builder {
         let (credentials, state_dir) = self.find_credentials(listens_at)?;
         let keys = Keys::new(credentials);
         let tls = keys.configs();
-        let configs = Configs::new(&tls, self.limits, self.idle_timeout);
 
         let others: Vec<_> = seeds.iter().flat_map(|seed| seed.fixed.clone()).collect();
         let address = OwnAddress::new(listens_at, &others);
@@ -77,8 +76,12 @@ impl Builder {
         let socket = socket.register().map_err(invalid_address(listen))?;
         let port = Arc::new(Port::new(socket, runtime.clone()));
         let config = endpoint_config(self.limits);
-        let endpoint =
-            Endpoint::new_with_abstract_socket(config, Some(tls.0), port.clone(), port.clone());
+        let endpoint = Endpoint::new_with_abstract_socket(
+            config,
+            Some(tls.0.clone()),
+            port.clone(),
+            port.clone(),
+        );
         let endpoint = endpoint.map_err(invalid_address(listen))?;
 
         let short_name = NodeId::new(&name, 0).name;
@@ -90,10 +93,12 @@ impl Builder {
         let gossip = Gossip::new(members, peers.clone(), events.clone(), runtime.clone(), wanted);
         let core = Arc::new(Core {
             id,
+            cluster: self.cluster.clone(),
+            first_address: address.get(),
             engine: engine.clone(),
             limits: self.limits,
             tasks: Tasks::new(runtime.clone()),
-            transport: Transport::new(endpoint, configs, self.cluster.clone(), address.get()),
+            transport: Transport::new(endpoint, &tls, self.limits, self.idle_timeout),
             keys,
             port,
             address,
@@ -113,7 +118,7 @@ impl Builder {
         // From here on, the node ends with this value.
         let mut node = Node::new(core.clone(), thread);
         if let Some(state_dir) = state_dir {
-            *node.entry.get_mut() = Some(join_local_nodes(&core, &state_dir, &self.cluster)?);
+            *node.entry.get_mut() = Some(join_local_nodes(&core, &state_dir)?);
         }
         core.tasks.spawn(core.gossip.clone().run_timers());
         core.tasks.spawn(accept(core.clone()));
@@ -170,15 +175,11 @@ impl Builder {
 }
 
 /// Adds the node to the state folder, and joins the nodes of its cluster that are there.
-fn join_local_nodes(
-    core: &Arc<Core>,
-    state_dir: &StateDir,
-    cluster: &str,
-) -> Result<Entry, StartError> {
+fn join_local_nodes(core: &Arc<Core>, state_dir: &StateDir) -> Result<Entry, StartError> {
     // First this node, so that of two that start at once, one finds the other.
-    let entry = state_dir.add(&core.id.name, cluster, core.address.get())?;
+    let entry = state_dir.add(&core.id.name, &core.cluster, core.address.get())?;
     let others =
-        state_dir.living(cluster)?.into_iter().filter(|it| it.address != core.address.get());
+        state_dir.living(&core.cluster)?.into_iter().filter(|it| it.address != core.address.get());
     for other in others {
         join_neighbour(core, other.address, Box::new(move || other.is_running()));
     }

@@ -72,12 +72,7 @@ impl<T: Message> Format<T> {
 
     /// Appends a message to `out`. After an error, the caller removes what was appended.
     #[inline]
-    pub(in crate::node) fn encode(
-        &self,
-        message: &T,
-        message_max: usize,
-        out: &mut Vec<u8>,
-    ) -> Encoded {
+    pub(crate) fn encode(&self, message: &T, message_max: usize, out: &mut Vec<u8>) -> Encoded {
         if let Some(bytes) = (message as &dyn Any).downcast_ref::<Bytes>()
             && self.is_verbatim()
         {

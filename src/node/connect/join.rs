@@ -18,11 +18,10 @@ use super::dial::{ANSWER, DialError, PAUSE_MAX, PAUSE_MIN, dial, in_turn, jitter
 use super::lookup::{Host, LOOKUP_PAUSE_MAX, LOOKUP_PAUSE_MIN};
 use crate::base::{RetryPauses, log};
 use crate::node::core::Core;
-use crate::node::event::Event;
 use crate::node::peers::Peer;
 use crate::node::quic::{Counts, FirstDial, Silence};
-use crate::node::reason::Ended;
 use crate::node::time::now;
+use crate::node::{Ended, Event};
 
 /// The longest time from one dial of a silent seed to the next. A dial that takes longer is followed at once.
 const SILENT_PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -62,11 +61,7 @@ pub(in crate::node) fn join(core: &Arc<Core>, host: Host) {
 }
 
 /// Joins a node of the state folder.
-pub(in crate::node) fn join_neighbour(
-    core: &Arc<Core>,
-    address: SocketAddr,
-    is_running: IsRunning,
-) {
+pub(crate) fn join_neighbour(core: &Arc<Core>, address: SocketAddr, is_running: IsRunning) {
     Seed::new(core, address.to_string(), Some(is_running)).set_addresses(vec![address], true);
 }
 

@@ -10,10 +10,9 @@ use tokio::time::{sleep, timeout};
 use super::serve::ask_for_stats;
 use crate::base::RetryPauses;
 use crate::node::core::Core;
-use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::start_up::START_UP_TIME;
-use crate::node::stats::NodeStats;
+use crate::node::{NodeId, NodeStats};
 use crate::sync::Waiting;
 
 /// The pauses between two rounds.

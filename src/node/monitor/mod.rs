@@ -8,12 +8,11 @@
 //! All monitors of one node at another share one stream. A name is looked up once. After a broken connection, a new
 //! stream resumes each monitor by its number, so the monitor stays with its device.
 //!
-//! In reading order: `error`, `frames` (the wire), `names`, `serve` (the device's side), `follow` (the monitor's side).
+//! In reading order: `error`, `frames` (the wire), `serve` (the device's side), `follow` (the monitor's side).
 
 mod error;
 mod follow;
 mod frames;
-mod names;
 mod serve;
 
 pub use error::{MonitorError, RegisterError};
@@ -37,7 +36,6 @@ use crate::node::wire::{FrameError, Reader};
 use crate::supervise::Line;
 use crate::sync::Waiting;
 use follow::Following;
-use names::Names;
 use serve::Watchers;
 
 /// The pause after a stream has ended. A peer can still show the connection that has just closed.
@@ -198,4 +196,32 @@ where
         }
     };
     timeout(within, lookups).await.unwrap_or(Err(missing))
+}
+
+/// The devices of this node that have a name.
+#[derive(Default)]
+struct Names(Mutex<BTreeMap<String, Line>>);
+
+impl Names {
+    fn add(&self, name: &str, device: &Line) -> Result<(), RegisterError> {
+        if device.is_over() {
+            return Err(RegisterError::Ended);
+        }
+        let mut names = self.0.lock();
+        // Not the report: it may still wait for a fence when the next life of a child begins.
+        if names.get(name).is_some_and(|holder| holder != device && !holder.is_over()) {
+            return Err(RegisterError::Taken);
+        }
+        names.insert(name.to_owned(), device.clone());
+        Ok(())
+    }
+
+    /// Returns the device that has this name now.
+    fn find(&self, name: &str) -> Option<Line> {
+        self.0.lock().get(name).filter(|device| !device.is_over()).cloned()
+    }
+
+    fn free_unused(&self) {
+        self.0.lock().retain(|_, device| !device.is_over());
+    }
 }

@@ -10,10 +10,9 @@ use quinn::{Connection, SendStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
-use super::PAUSE;
 use super::error::MONITORS_MAX;
 use super::frames::{Answer, Opening, Request, write_report};
-use super::names::Names;
+use super::{Names, PAUSE};
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::wire::{FrameError, Reader, read_frame, write_frame};

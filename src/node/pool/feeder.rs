@@ -11,7 +11,7 @@ use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use super::job::{AskError, Job};
-use super::work::JobReader;
+use super::work::{JobReader, Loss};
 use super::{Inlets, Pool};
 use crate::engine::Selectable;
 use crate::node::Undeliverable;
@@ -125,8 +125,8 @@ impl Feeder {
             pool.add_unsorted(&mut self.jobs);
             loop {
                 let (skipped, full_queue) = pool.sort(&mut slow_queues);
-                let reason = &Undeliverable::Skipped;
-                pool.rules.work.give_up(&hub, skipped, &hub.core.id, reason, &AskError::Busy);
+                let (reason, error) = (Undeliverable::Skipped, AskError::Busy);
+                pool.rules.work.give_up(&hub, skipped, Loss { node: &hub.core.id, reason, error });
                 let Some(queue) = full_queue else { break };
                 pool.give_up_orphans(&hub);
                 let mut pace = pool.rules.pace;

@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::job::AskError;
+use super::work::Loss;
 use super::{Orphans, Period, Pool};
 use crate::engine::Selectable;
 use crate::node::link::{Hub, Reporter};
@@ -126,7 +127,7 @@ impl Pool {
         };
         let tags: Vec<_> = jobs.iter().map(|job| job.tag).collect();
         let error = if self.is_closed() { AskError::Left } else { AskError::NoServer };
-        self.rules.work.give_up(hub, jobs, &node, &reason, &error);
+        self.rules.work.give_up(hub, jobs, Loss { node: &node, reason, error });
         self.settle(&tags);
         tags.len()
     }

@@ -3,19 +3,17 @@
 //! It does what the two ends of a link do, without bytes between them.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use super::in_flight::{InFlight, News, Question};
 use super::job::Job;
 use super::recalls::Recalls;
 use super::responder::Responder;
 use crate::node::link::record::{Label, Note, Request};
-use crate::node::link::{AnyMessage, Handover, Hub, Reception, Subscription, Supplier, Supply};
+use crate::node::link::{AnyMessage, Handover, Hub, Reception, Supplier, Supply};
 use crate::node::{Ended, NodeId, Undeliverable};
 
 pub(super) struct LocalWorker {
     node: NodeId,
-    subscription: Arc<Subscription>,
     in_flight: InFlight,
     handover: Handover,
     recalls: Recalls,
@@ -31,16 +29,10 @@ pub(super) struct LocalWorker {
 }
 
 impl LocalWorker {
-    pub(super) fn new(
-        hub: &Hub,
-        subscription: Arc<Subscription>,
-        in_flight: InFlight,
-        handover: Handover,
-    ) -> Self {
+    pub(super) fn new(hub: &Hub, in_flight: InFlight, handover: Handover) -> Self {
         Self {
             node: hub.core.id.clone(),
-            supplier: Some(subscription.suppliers.add()),
-            subscription,
+            supplier: Some(handover.subscription.suppliers.add()),
             in_flight,
             handover,
             recalls: Recalls::default(),
@@ -54,11 +46,12 @@ impl LocalWorker {
     pub(super) async fn run(mut self) {
         let mut jobs = VecDeque::new();
         let mut is_closing = false;
+        let subscription = self.handover.subscription.clone();
         let reason = loop {
             let is_busy = self.is_busy();
-            let Self { node, subscription, in_flight, handover, recalls, unsent, .. } = &mut self;
+            let Self { node, in_flight, handover, recalls, unsent, .. } = &mut self;
             let is_open = recalls.is_open(handover);
-            let outcome = handover.outcomes.news(&subscription.progress, 1);
+            let outcome = handover.news(1);
             let news = tokio::select! {
                 biased;
                 placed = place(handover, node, unsent), if is_busy => {
@@ -87,7 +80,7 @@ impl LocalWorker {
             }
         };
         if self.in_flight.unfinished() > 0 {
-            self.subscription.note_loss();
+            subscription.note_loss();
         }
         self.in_flight.end(reason);
     }
@@ -128,14 +121,14 @@ impl LocalWorker {
     /// Tells the pool what the worker has finished, and answers a query.
     fn tell_pool(&mut self) {
         let query = if self.is_busy() { None } else { self.query.take() };
-        let Self { subscription, in_flight, handover, recalls, .. } = self;
+        let Self { in_flight, handover, recalls, .. } = self;
         recalls.recall_if_dropped(handover);
         if let Some(responder) = Responder::of(&mut *handover.outcomes) {
             for (index, response) in responder.take_responses() {
                 in_flight.respond(index, response);
             }
         } else {
-            let news = handover.outcomes.take_news(&subscription.progress);
+            let news = handover.take_news();
             let requests =
                 Request::take_all(&mut &news[..]).expect("the receipts write whole requests");
             requests.iter().for_each(|request| in_flight.handle_request(request));
@@ -144,7 +137,7 @@ impl LocalWorker {
             in_flight.handle_request(&Request::Ready(recall));
         }
         if let Some(query) = query {
-            let status = recalls.status(handover, query, &subscription.activity);
+            let status = recalls.status(handover, query);
             in_flight.handle_request(&Request::Status(status));
         }
         in_flight.update();

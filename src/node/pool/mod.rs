@@ -60,6 +60,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot};
 
 use crate::node::link::Pace;
+use crate::node::tasks::wait_until;
 use crate::node::time::now;
 use crate::node::{Ended, NodeId, PoolStats, WorkerStats};
 use crate::sync::{Mutex, unique_id};
@@ -323,22 +324,13 @@ impl Pool {
 
     /// Waits until a pool that lingers has no worker at all.
     pub(super) async fn emptied(&self) {
-        self.wait_until(|state| state.schedule.workers().is_empty()).await;
+        wait_until(&self.changed, || self.state.lock().schedule.workers().is_empty()).await;
     }
 
     /// Waits until the pool has a new worker, or needs none any more.
     pub(super) async fn period_ended(&self, period: Period) {
-        self.wait_until(|state| state.lingering != Some(period) || state.is_finished()).await;
-    }
-
-    async fn wait_until(&self, holds: impl Fn(&State) -> bool) {
-        loop {
-            let changed = self.changed.notified();
-            if holds(&self.state.lock()) {
-                return;
-            }
-            changed.await;
-        }
+        let has_ended = |state: &State| state.lingering != Some(period) || state.is_finished();
+        wait_until(&self.changed, || has_ended(&self.state.lock())).await;
     }
 
     /// Takes the jobs of a pool that has ended. The caller reports them, and [settles](Self::settle) them.

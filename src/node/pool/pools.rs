@@ -17,8 +17,8 @@ use super::{Pool, Rules};
 use crate::engine::{Outcome, Selectable};
 use crate::node::identity::random;
 use crate::node::link::{
-    Admission, Admitted, Applicant, Handover, Hub, NewLocal, Opened, Plan, ReceiverView, Route,
-    Sink, Subscription, Verdict, Wrap, sink,
+    Admission, Admitted, Applicant, Handover, Hub, NewLocal, Opened, Plan, ReceiverView, Recipient,
+    Route, Sink, Subscription, Verdict, Wrap, sink,
 };
 use crate::node::registry::Stage;
 use crate::node::tasks::BoxFuture;
@@ -108,8 +108,9 @@ impl Pools {
         let profile = Profile::new(&hub.core.id, subscription.id, &subscription.plan.id, terms);
         let in_flight = InFlight::new(hub, self.get(&terms.name), profile);
         let (running, ended) = watch::channel(());
-        let recipient =
-            WorkerRecipient { prefetch: terms.prefetch, has_replies: self.rules.has_replies };
+        let replies = self.rules.has_replies.then(|| hub.core.engine.clone());
+        let recipient = WorkerRecipient { prefetch: terms.prefetch, replies };
+        let outcomes = recipient.new_outcomes(&subscription, None);
         hub.add_local(NewLocal {
             subscription: subscription.clone(),
             receiver,
@@ -119,8 +120,7 @@ impl Pools {
             recipient: Box::new(recipient),
         })?;
 
-        let lane = Handover::new(sink, recipient.new_outcomes(hub, &subscription, None));
-        let worker = LocalWorker::new(hub, subscription, in_flight, lane);
+        let worker = LocalWorker::new(hub, in_flight, Handover::new(subscription, sink, outcomes));
         hub.core.tasks.spawn_link(async move {
             worker.run().await;
             drop(running);

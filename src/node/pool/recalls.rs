@@ -7,13 +7,11 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::responder::Responder;
-use crate::engine::Activity;
+use crate::Engine;
 use crate::node::Ended;
 use crate::node::codec::Agreed;
 use crate::node::link::record::{Incoming, Note, Status};
-use crate::node::link::{
-    Closing, Destination, Handover, Hub, Outcomes, Reception, Recipient, Subscription,
-};
+use crate::node::link::{Closing, Handover, Outcomes, Reception, Recipient, Subscription};
 use crate::node::time::now;
 use crate::node::wire::LinkEnd;
 
@@ -37,10 +35,6 @@ pub(super) struct Recalls {
 }
 
 impl Recalls {
-    pub(super) fn new(prefetch: usize) -> Self {
-        Self { prefetch, ..Self::default() }
-    }
-
     fn gaps_before(&self, position: u64) -> u64 {
         let before = self.gaps.partition_point(|(after, _)| *after <= position);
         before.checked_sub(1).map_or(0, |last| self.gaps[last].1)
@@ -48,7 +42,7 @@ impl Recalls {
 
     /// A receiver that is dropped drops the replies of its unread requests. That must not count as a response.
     pub(super) fn recall_if_dropped(&mut self, lane: &mut Handover) {
-        if lane.sink.has_lost_receiver() {
+        if lane.sink.is_closed() && lane.sink.address().has_left() {
             self.recall(lane);
         }
     }
@@ -62,15 +56,15 @@ impl Recalls {
     }
 
     /// Returns the answer to a query. The publisher must get it behind the rejections of the jobs that were recalled.
-    pub(super) fn status(&self, lane: &mut Handover, query: u64, activity: &Activity) -> Status {
+    pub(super) fn status(&self, lane: &mut Handover, query: u64) -> Status {
         let decided = lane.sink.decided().min(lane.placed());
-        let unread = lane.sink.unread_in_all_lanes();
+        let unread = lane.sink.address().unread();
         Status {
             query,
             begun_below: decided + self.gaps_before(decided),
-            begun_total: activity.begun(),
+            begun_total: lane.subscription.activity.begun(),
             others_waiting: unread.saturating_sub(lane.sink.unread()),
-            is_idle: is_idle(lane, activity) && unread == 0,
+            is_idle: is_idle(lane) && unread == 0,
         }
     }
 }
@@ -85,13 +79,13 @@ fn read_up_to(lane: &Handover) -> u64 {
 /// One empty look does not show that: the worker may write its batch, or have gone on with another input.
 /// A stream or a pinned future even leaves its waker behind then. The prompt takes that waker, and only a worker
 /// that really waits has registered again by the next query.
-fn is_idle(lane: &mut Handover, activity: &Activity) -> bool {
-    if !activity.has_run_out() {
+fn is_idle(lane: &mut Handover) -> bool {
+    if !lane.subscription.activity.has_run_out() {
         return false;
     }
     let is_recent = lane.checked_at().is_some_and(|at| now() - at <= RECENT);
-    let has_looked = lane.check(activity.begun(), activity) > 0 && is_recent;
-    lane.sink.prompt() || has_looked || activity.is_polling()
+    let has_looked = lane.check(lane.subscription.activity.begun()) > 0 && is_recent;
+    lane.sink.prompt() || has_looked || lane.subscription.activity.is_polling()
 }
 
 impl Reception for Recalls {
@@ -106,7 +100,7 @@ impl Reception for Recalls {
     fn handle_note(&mut self, lane: &mut Handover, note: Note<'_>) {
         match note {
             Note::Abandoned(index) => {
-                Responder::of(&mut *lane.outcomes).into_iter().for_each(|it| it.abandon(index))
+                Responder::of(&mut *lane.outcomes).into_iter().for_each(|it| it.abandon(index));
             }
             Note::Recall(number) => {
                 self.recall(lane);
@@ -139,18 +133,17 @@ impl Reception for Recalls {
         }
     }
 
-    fn ask_to_complete(&mut self, _: &mut Handover, _: &Activity, _: u64) -> Option<Closing> {
+    fn ask_to_complete(&mut self, _: &mut Handover, _: u64) -> Option<Closing> {
         Some(Closing::Asked)
     }
 
-    fn take_news(&mut self, lane: &mut Handover, subscription: &Subscription) -> Vec<u8> {
+    fn take_news(&mut self, lane: &mut Handover) -> Vec<u8> {
         self.is_recalled = false;
         self.recall_if_dropped(lane);
 
         // A status can lead to `Closed`. So it is decided first, and follows all that was handled by then.
-        let status =
-            self.query.take().map(|query| self.status(lane, query, &subscription.activity));
-        let mut news = lane.outcomes.take_news(&subscription.progress);
+        let status = self.query.take().map(|query| self.status(lane, query));
+        let mut news = lane.take_news();
         news.extend(self.take_ready(lane).into_iter().flat_map(Incoming::ready));
         news.extend(status.into_iter().flat_map(Status::to_request));
         news
@@ -176,37 +169,22 @@ impl Reception for Recalls {
 }
 
 /// A worker or a server of this node, as its links see it.
-#[derive(Clone, Copy)]
 pub(super) struct WorkerRecipient {
     pub(super) prefetch: usize,
-    pub(super) has_replies: bool,
-}
-
-impl WorkerRecipient {
-    /// Creates the outcomes of one link. The `encoder` is for answers to another node.
-    pub(super) fn new_outcomes(
-        self,
-        hub: &Hub,
-        subscription: &Subscription,
-        encoder: Option<Agreed>,
-    ) -> Box<dyn Outcomes> {
-        match self.has_replies {
-            true => Box::new(Responder::new(hub.core.engine.clone(), encoder)),
-            false => subscription.new_receipts(Some(self.prefetch)),
-        }
-    }
+    /// Creates the replies of a server.
+    pub(super) replies: Option<Engine>,
 }
 
 impl Recipient for WorkerRecipient {
-    fn open(
-        &self,
-        to: &Destination,
-        answers: Option<Agreed>,
-    ) -> (Box<dyn Outcomes>, Box<dyn Reception>) {
-        (
-            self.new_outcomes(&to.hub, &to.subscription, answers),
-            Box::new(Recalls::new(self.prefetch)),
-        )
+    fn new_outcomes(&self, of: &Subscription, answers: Option<Agreed>) -> Box<dyn Outcomes> {
+        match &self.replies {
+            Some(engine) => Box::new(Responder::new(engine.clone(), answers)),
+            None => of.new_receipts(Some(self.prefetch)),
+        }
+    }
+
+    fn new_reception(&self) -> Box<dyn Reception> {
+        Box::new(Recalls { prefetch: self.prefetch, ..Recalls::default() })
     }
 
     /// The count is that of the unfinished jobs. Other workers get those, unless the publisher has left.
@@ -216,6 +194,6 @@ impl Recipient for WorkerRecipient {
 
     /// A server is told nothing: the asker is.
     fn takes_gaps(&self) -> bool {
-        !self.has_replies
+        self.replies.is_none()
     }
 }

@@ -13,15 +13,15 @@ pub(crate) trait Work: Send + Sync {
     /// Adds a member to the group that stands for a pool. None if the jobs do not pass the group.
     fn admit(&self, hub: &Hub, name: String, share: u64) -> Option<Box<dyn JobReader>>;
 
-    /// No worker gets these jobs any more. Messages are undelivered for the reason, and requests end with the error.
-    fn give_up(
-        &self,
-        hub: &Hub,
-        jobs: Vec<Job>,
-        node: &NodeId,
-        reason: &Undeliverable,
-        error: &AskError,
-    );
+    /// No worker gets these jobs any more.
+    fn give_up(&self, hub: &Hub, jobs: Vec<Job>, loss: Loss<'_>);
+}
+
+/// Why jobs are given up. Messages are undelivered for the reason, and requests end with the error.
+pub(crate) struct Loss<'a> {
+    pub(super) node: &'a NodeId,
+    pub(super) reason: Undeliverable,
+    pub(super) error: AskError,
 }
 
 /// The messages of a topic.
@@ -33,16 +33,9 @@ impl<T: Message> Work for Messages<T> {
         Some(Box::new(hub.group.cast::<T>().admit(name, share, options).0))
     }
 
-    fn give_up(
-        &self,
-        hub: &Hub,
-        jobs: Vec<Job>,
-        node: &NodeId,
-        reason: &Undeliverable,
-        _: &AskError,
-    ) {
+    fn give_up(&self, hub: &Hub, jobs: Vec<Job>, loss: Loss<'_>) {
         let messages = jobs.into_iter().map(|job| (job.seq(), Some(job.message.into_typed::<T>())));
-        hub.report(messages.collect(), node, reason);
+        hub.report(messages.collect(), loss.node, &loss.reason);
     }
 }
 
@@ -54,10 +47,10 @@ impl Work for Requests {
         None
     }
 
-    fn give_up(&self, _: &Hub, jobs: Vec<Job>, _: &NodeId, _: &Undeliverable, error: &AskError) {
+    fn give_up(&self, _: &Hub, jobs: Vec<Job>, loss: Loss<'_>) {
         // An ask may be abandoned.
         let askers = jobs.into_iter().filter_map(|job| job.asker);
-        askers.for_each(|asker| drop(asker.send(Err(error.clone()))));
+        askers.for_each(|asker| drop(asker.send(Err(loss.error.clone()))));
     }
 }
 

@@ -1,14 +1,12 @@
 //! How a node uses QUIC: the `settings` of its connections, and the `silence` that tells when a way is cut.
-//! `congestion` counts the acknowledgements for that, and `configs` chooses the settings for each connection.
-//! `transport` is the endpoint.
+//! `congestion` counts the acknowledgements for that. `transport` is the endpoint, and chooses the settings for each
+//! connection.
 
-mod configs;
 mod congestion;
 mod settings;
 mod silence;
 mod transport;
 
-pub(super) use configs::Configs;
 pub(super) use congestion::Acknowledged;
 pub use settings::quic_settings;
 pub(super) use settings::{Limits, endpoint_config};

@@ -1,28 +1,36 @@
-//! `Transport`: the QUIC endpoint of a node, and what the node says of itself on each connection.
+//! `Transport`: the QUIC endpoint of a node, and the settings with which it dials or accepts each connection.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{ConnectError, Connecting, Endpoint, Incoming};
+use quinn::{ClientConfig, ConnectError, Connecting, Endpoint, Incoming, ServerConfig};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::configs::{Config, Configs};
-use crate::node::identity::NodeId;
+use super::settings::{Limits, Probing, transport_config};
 use crate::node::peers::Peers;
-use crate::node::reason::Refusal;
-use crate::node::wire::{Close, Hello};
+use crate::node::wire::Close;
 
 /// The name in the certificates, which is not checked.
 const SERVER_NAME: &str = "node.mainspring";
 /// How long the last packets may take to go out. The node does not wait for the answers.
 const LAST_PACKETS: Duration = Duration::from_millis(50);
+/// The round trip that a dial assumes. It repeats its first packet after 0.6 and 1.8 seconds.
+const FIRST_ROUND_TRIP: Duration = Duration::from_millis(200);
+
+/// The settings for both sides of a connection.
+pub(in crate::node) struct Config {
+    pub(in crate::node) client: ClientConfig,
+    pub(in crate::node) server: Arc<ServerConfig>,
+}
 
 pub(crate) struct Transport {
     endpoint: Endpoint,
-    configs: Configs,
-    cluster: String,
-    address: SocketAddr,
+    /// One for each way to find the largest datagram.
+    searching: Config,
+    confirming: Config,
+    datagram_bytes: u16,
     /// Has a receiver for each [`FirstDial`].
     first_dials: watch::Sender<()>,
 }
@@ -35,21 +43,32 @@ pub(in crate::node) struct FirstDial {
 impl Transport {
     pub(in crate::node) fn new(
         endpoint: Endpoint,
-        configs: Configs,
-        cluster: String,
-        address: SocketAddr,
+        tls: &(ServerConfig, ClientConfig),
+        limits: Limits,
+        idle_timeout: Duration,
     ) -> Self {
-        Self { endpoint, configs, cluster, address, first_dials: watch::Sender::new(()) }
+        let [searching, confirming] = [Probing::Search, Probing::Confirm].map(|probing| {
+            let mut transport = transport_config(limits, idle_timeout, probing);
+            transport.initial_rtt(FIRST_ROUND_TRIP);
+            let transport = Arc::new(transport);
+            let (mut server, mut client) = tls.clone();
+            server.transport_config(transport.clone());
+            client.transport_config(transport);
+            Config { client, server: Arc::new(server) }
+        });
+        let (datagram_bytes, first_dials) = (limits.datagram_bytes, watch::Sender::new(()));
+        Self { endpoint, searching, confirming, datagram_bytes, first_dials }
     }
 
-    /// Returns the address at which the other nodes reach this one.
-    pub(in crate::node) fn address(&self) -> SocketAddr {
-        self.address
-    }
-
-    /// Returns the settings for a new connection with this address.
+    /// Returns the settings for a new connection with `address`. It needs no search if another connection has found
+    /// that the route to this host carries the largest datagrams.
     pub(in crate::node) fn config_for(&self, address: SocketAddr, peers: &Peers) -> &Config {
-        self.configs.choose(address, peers.all().iter().filter_map(|peer| peer.connection()))
+        let host = address.ip().to_canonical();
+        let is_known = peers.all().iter().filter_map(|peer| peer.connection()).any(|other| {
+            other.remote_address().ip().to_canonical() == host
+                && other.stats().path.current_mtu == self.datagram_bytes
+        });
+        if is_known { &self.confirming } else { &self.searching }
     }
 
     pub(in crate::node) fn connect(
@@ -64,19 +83,6 @@ impl Transport {
     /// Waits until another node dials. None after the end.
     pub(in crate::node) async fn accept(&self) -> Option<Incoming> {
         self.endpoint.accept().await
-    }
-
-    /// Returns the first frame for a connection that this node has dialled.
-    pub(in crate::node) fn hello(&self, id: NodeId, dial: u64) -> Hello {
-        Hello { cluster: self.cluster.clone(), id, address: self.address, dial }
-    }
-
-    /// Refuses a dialler of another cluster.
-    pub(in crate::node) fn check_cluster(&self, hello: &Hello) -> Result<(), Refusal> {
-        if hello.cluster == self.cluster {
-            return Ok(());
-        }
-        Err(Refusal::OtherCluster { expected: self.cluster.clone(), found: hello.cluster.clone() })
     }
 
     pub(in crate::node) fn add_first_dial(&self) -> FirstDial {

@@ -54,11 +54,7 @@ impl OwnAddress {
     }
 
     /// Sets what the user advertises: one address, or those of a name.
-    pub(in crate::node) fn advertise(
-        &self,
-        mut addresses: Vec<SocketAddr>,
-        listens_at: SocketAddr,
-    ) {
+    pub(crate) fn advertise(&self, mut addresses: Vec<SocketAddr>, listens_at: SocketAddr) {
         addresses.sort_by_key(|it| (it.ip().is_loopback(), it.is_ipv4() != listens_at.is_ipv4()));
         let mut state = self.state.lock();
         if let Some(&best) = addresses.first()

@@ -102,12 +102,8 @@ impl TopicState {
     ) -> Arc<Self> {
         let Settings { terms, capacity, policy, .. } = &*settings;
         let hub = Hub::new::<T>(core, name, terms.clone(), group);
-        let retained = Arc::new(Retained::new(
-            &hub.group.cast::<T>(),
-            name,
-            policy.retain,
-            policy.retain_bytes,
-        ));
+        let group = hub.group.cast::<T>();
+        let retained = Arc::new(Retained::new(&group, name, policy.retain, policy.retain_bytes));
         if policy.retain > 0 {
             core.tasks.spawn_detached(retained.clone().record());
         }

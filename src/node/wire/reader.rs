@@ -61,11 +61,7 @@ impl Reader {
     /// Takes over a stream that was never read. The reader stops taking pieces when it holds more than `bytes_max`.
     ///
     /// The last piece can lie one window beyond that limit.
-    pub(in crate::node) fn new(
-        stream: RecvStream,
-        connection: &Connection,
-        bytes_max: usize,
-    ) -> Self {
+    pub(crate) fn new(stream: RecvStream, connection: &Connection, bytes_max: usize) -> Self {
         Self {
             stream,
             connection: connection.clone(),
@@ -151,10 +147,7 @@ impl Reader {
     }
 
     /// Awaits `work`, and [reads ahead](Self::read_ahead) while it waits.
-    pub(in crate::node) async fn read_ahead_during<T>(
-        &mut self,
-        work: impl Future<Output = T>,
-    ) -> T {
+    pub(crate) async fn read_ahead_during<T>(&mut self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         tokio::select! {
             biased;

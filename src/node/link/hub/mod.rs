@@ -80,7 +80,9 @@ pub(crate) trait Route: Any + Send + Sync {
     fn is_member(&self, hub: &Hub) -> bool;
 
     /// Whether the route may get further messages when the node leaves. It then ends the subscription itself.
-    fn outlasts_leave(&self) -> bool;
+    fn outlasts_leave(&self) -> bool {
+        false
+    }
 
     /// Whether the subscriber can finish a message after its receiver has closed and gone.
     fn outlasts_receiver(&self) -> bool {

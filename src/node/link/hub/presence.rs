@@ -31,15 +31,8 @@ pub(crate) struct Listener {
 }
 
 impl Presence {
-    pub(crate) fn add_local(&self) -> Listener {
-        self.add(false)
-    }
-
-    pub(crate) fn add_remote(&self) -> Listener {
-        self.add(true)
-    }
-
-    fn add(&self, is_remote: bool) -> Listener {
+    /// Counts a subscriber, which may be on another node.
+    pub(crate) fn add(&self, is_remote: bool) -> Listener {
         self.0.send_modify(|count| {
             count.all += 1;
             count.remote += usize::from(is_remote);

@@ -71,13 +71,14 @@ impl Arrivals {
         joined_at: Seq,
         (format, answers): (Agreed, Option<Agreed>),
     ) -> Self {
-        let (outcomes, reception) = to.recipient.open(&to, answers);
+        let outcomes = to.recipient.new_outcomes(&to.subscription, answers);
+        let reception = to.recipient.new_reception();
         let label_max = if reception.has_labels() { Label::BYTES_MAX } else { 0 };
         let wire_max = format.wire_max.saturating_add(label_max);
         Self {
             incoming: Incoming::new(joined_at, wire_max),
             packer: Packer::default(),
-            handover: Handover::new(to.source.new_lane(), outcomes),
+            handover: Handover::new(to.subscription.clone(), to.source.new_lane(), outcomes),
             reception,
             to,
             from,
@@ -254,7 +255,7 @@ impl Arrivals {
         self.new_bytes = 0;
         // This can lead to `Closed`. So it is decided first, and follows all that was handled by then.
         let close = self.ask_to_complete();
-        let mut news = self.reception.take_news(&mut self.handover, &self.to.subscription);
+        let mut news = self.reception.take_news(&mut self.handover);
         news.extend(close.into_iter().flat_map(Incoming::close));
         news
     }
@@ -281,15 +282,15 @@ impl Arrivals {
         if !self.is_close_due() {
             return None;
         }
-        let (activity, received) = (&self.to.subscription.activity, self.received());
-        self.closing = self.reception.ask_to_complete(&mut self.handover, activity, received)?;
+        let received = self.received();
+        self.closing = self.reception.ask_to_complete(&mut self.handover, received)?;
         Some(if let Closing::AskedAt(read) = self.closing { read } else { 0 })
     }
 
     /// Waits until there may be [news](Self::take_news) of the messages that are placed by now. Progress is
     /// news when it has passed `count` of them, or all.
     pub(super) fn news(&self, count: u64) -> impl Future<Output = ()> + Send + use<> {
-        self.handover.outcomes.news(&self.to.subscription.progress, count)
+        self.handover.news(count)
     }
 
     /// Returns after how many handled messages the publisher has to hear at once.

@@ -2,43 +2,24 @@
 
 use std::sync::Arc;
 
-use super::reception::Reception;
+use super::reception::Recipient;
 use crate::node::codec::Agreed;
 use crate::node::link::hub::{Hub, other_codec};
-use crate::node::link::subscription::{Followed, History, Outcomes, Sink, Start, Subscription};
+use crate::node::link::subscription::{Followed, History, Sink, Start, Subscription};
 use crate::node::wire::{PublisherTerms, Subscribe};
-use crate::node::{Ended, Gap, NodeId, Refusal, Undeliverable};
+use crate::node::{Gap, NodeId, Refusal, Undeliverable};
 use crate::{Address, Ticket};
 
-/// What the links of one subscription need to know of its subscriber.
-pub(crate) trait Recipient: Send + Sync {
-    /// Opens this end of a new link, which may carry `answers` back.
-    fn open(
-        &self,
-        to: &Destination,
-        answers: Option<Agreed>,
-    ) -> (Box<dyn Outcomes>, Box<dyn Reception>);
-
-    /// Returns how many messages the subscriber lacks, if that is known. The publisher has ended the link with a count
-    /// of `messages`.
-    fn count_lacking(&self, reason: Ended, messages: u64, received: u64) -> Option<u64>;
-
-    /// Whether the subscriber gets a notice in the place of missing messages.
-    fn takes_gaps(&self) -> bool {
-        true
-    }
-}
-
 /// Where the messages of other nodes go.
-pub(crate) struct Destination {
-    pub(crate) hub: Arc<Hub>,
-    pub(crate) subscription: Arc<Subscription>,
-    pub(crate) recipient: Box<dyn Recipient>,
-    pub(crate) address: Address<()>,
+pub(super) struct Destination {
+    pub(super) hub: Arc<Hub>,
+    pub(super) subscription: Arc<Subscription>,
+    pub(super) recipient: Box<dyn Recipient>,
+    pub(super) address: Address<()>,
     /// Keeps the receiver open between two links, and for the gap after the last one.
-    pub(crate) source: Box<dyn Sink>,
+    pub(super) source: Box<dyn Sink>,
     /// When the subscription began, in the unit of a node's life.
-    pub(crate) began: u64,
+    pub(super) began: u64,
 }
 
 impl Destination {
@@ -81,9 +62,7 @@ impl Destination {
     /// Tells the subscriber of its starting numbers whose runs are over, before the first message of the later `run`.
     pub(super) async fn tell_of_earlier_runs(&self, run: &NodeId) {
         for gap in self.subscription.take_missing(|node| node.is_earlier_run_of(run)) {
-            if let Some(ticket) = self.tell(gap) {
-                ticket.await.ok();
-            }
+            placed(self.tell(gap)).await;
         }
     }
 
@@ -105,17 +84,11 @@ impl Destination {
         history.is_in_gap = count.is_none() && !was_silent;
         self.tell(Gap { node: from.peer.id.clone(), count, reason, was_silent })
     }
+}
 
-    /// Sends a gap between two links, and waits for its number. The receiver must not close before that.
-    pub(super) async fn tell_gap(
-        &self,
-        from: &Followed,
-        history: &mut History,
-        count: Option<u64>,
-        reason: Undeliverable,
-    ) {
-        if let Some(ticket) = self.send_gap(from, history, count, reason) {
-            ticket.await.ok();
-        }
+/// Waits until a gap has its number. The receiver must not close before that.
+pub(super) async fn placed(gap: Option<Ticket>) {
+    if let Some(ticket) = gap {
+        ticket.await.ok();
     }
 }

@@ -18,8 +18,7 @@ mod reception;
 mod stream;
 mod subscribe;
 
-pub(crate) use destination::{Destination, Recipient};
-pub(crate) use reception::{Closing, Reception};
+pub(crate) use reception::{Closing, Reception, Recipient};
 pub(crate) use subscribe::NewLocal;
 
 use std::future::pending;
@@ -42,6 +41,8 @@ use crate::node::wire::{
 };
 use crate::node::{Ended, Event, Refusal, Undeliverable};
 use arrivals::{Arrivals, Failure};
+use destination::Destination;
+use destination::placed;
 use stream::{Stop, Stream, announce};
 
 /// The pause before a link is asked for again over the same connection.
@@ -50,7 +51,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
 
 /// Subscribes at another node, unless a task does so.
-pub(super) fn follow(to: &Arc<Destination>, peer: &Arc<Peer>, newcomer: Newcomer) {
+fn follow(to: &Arc<Destination>, peer: &Arc<Peer>, newcomer: Newcomer) {
     let phase = to.subscription.watch_phase();
     let Some(from) = to.subscription.follow(peer) else { return };
     let (core, to) = (to.hub.core.clone(), to.clone());
@@ -265,7 +266,7 @@ impl Subscribing<'_> {
                         if freed > from.origin.frontier.remote() {
                             from.origin.frontier.add_gap_up_to(freed);
                             if history.expects_all() {
-                                to.tell_gap(from, history, None, history.lack()).await;
+                                placed(to.send_gap(from, history, None, history.lack())).await;
                             }
                             from.origin.frontier.advance(freed, Seq::ZERO);
                         }
@@ -313,7 +314,7 @@ impl Subscribing<'_> {
             origin.frontier.add_gap_up_to(terms.sent_before.max(unknown));
             if self.history.expects_all() {
                 self.history.has_sent = true;
-                self.to.tell_gap(&self.from, self.history, None, self.history.lack()).await;
+                placed(self.to.send_gap(&self.from, self.history, None, self.history.lack())).await;
             }
         }
         self.history.start = None;
@@ -374,7 +375,8 @@ impl Subscribing<'_> {
     }
 
     async fn tell_gap(&mut self, count: Option<u64>, reason: Ended) {
-        self.to.tell_gap(&self.from, self.history, count, Undeliverable::Ended(reason)).await;
+        placed(self.to.send_gap(&self.from, self.history, count, Undeliverable::Ended(reason)))
+            .await;
     }
 }
 

@@ -1,9 +1,27 @@
-//! `Reception`: what one link says to its publisher beside the outcomes, and how it treats the subscriber's lane.
+//! What a link leaves to its subscriber: a `Recipient` for all its links, and a `Reception` for each one.
 
-use crate::engine::Activity;
+use crate::node::Ended;
+use crate::node::codec::Agreed;
 use crate::node::link::record::Note;
-use crate::node::link::subscription::{Handover, Subscription};
+use crate::node::link::subscription::{Handover, Outcomes, Subscription};
 use crate::node::wire::LinkEnd;
+
+/// What the links of one subscription need to know of its subscriber.
+pub(crate) trait Recipient: Send + Sync {
+    /// Creates the outcomes of a new link, which may carry `answers` back.
+    fn new_outcomes(&self, of: &Subscription, answers: Option<Agreed>) -> Box<dyn Outcomes>;
+
+    fn new_reception(&self) -> Box<dyn Reception>;
+
+    /// Returns how many messages the subscriber lacks, if that is known. The publisher has ended the link with a count
+    /// of `messages`.
+    fn count_lacking(&self, reason: Ended, messages: u64, received: u64) -> Option<u64>;
+
+    /// Whether the subscriber gets a notice in the place of missing messages.
+    fn takes_gaps(&self) -> bool {
+        true
+    }
+}
 
 /// Whether the subscriber waits to hear that no further message comes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -17,6 +35,8 @@ pub(crate) enum Closing {
     Asked,
 }
 
+/// What one link says to its publisher beside the outcomes, and how it treats the subscriber's lane.
+///
 /// This is the counterpart of a [`Source`](crate::node::link::Source). `lane` is always that of the same link.
 pub(crate) trait Reception: Send + Sync {
     /// Whether a label precedes each message.
@@ -40,15 +60,10 @@ pub(crate) trait Reception: Send + Sync {
     }
 
     /// Returns the state after asking for the end of the messages, if the subscriber is ready for that.
-    fn ask_to_complete(
-        &mut self,
-        lane: &mut Handover,
-        activity: &Activity,
-        received: u64,
-    ) -> Option<Closing>;
+    fn ask_to_complete(&mut self, lane: &mut Handover, received: u64) -> Option<Closing>;
 
     /// Returns the requests that tell the publisher what is new, with the outcomes.
-    fn take_news(&mut self, lane: &mut Handover, subscription: &Subscription) -> Vec<u8>;
+    fn take_news(&mut self, lane: &mut Handover) -> Vec<u8>;
 
     /// Returns after how many handled messages the publisher has to hear at once.
     fn urgent_count(&self) -> Option<u64>;

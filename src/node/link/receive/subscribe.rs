@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::destination::{Destination, Recipient};
+use super::destination::Destination;
 use super::follow;
+use super::reception::Recipient;
 use crate::node::link::hub::{Follow, Hub, Local, ReceiverView, Route};
 use crate::node::link::subscription::{Newcomer, Sink, Subscription};
 use crate::node::peers::Peer;
@@ -53,7 +54,7 @@ impl Hub {
             route,
             receiver,
             follow: Mutex::new(follow),
-            listener: Mutex::new(Some(self.presence.add_local())),
+            listener: Mutex::new(Some(self.presence.add(false))),
         });
         locals.push(local.clone());
         drop(locals);

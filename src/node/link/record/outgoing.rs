@@ -331,13 +331,6 @@ impl Outgoing {
         Ok(())
     }
 
-    /// Handles bytes from the subscriber. Returns what they ask for.
-    pub fn handle_data(&mut self, data: &[u8]) -> Result<Vec<Request>, Malformed> {
-        let requests = self.read_requests(data)?;
-        requests.iter().try_for_each(|request| self.handle_request(request))?;
-        Ok(requests)
-    }
-
     /// Returns the requests that these bytes complete. Each has yet to be [handled](Self::handle_request).
     pub fn read_requests(&mut self, data: &[u8]) -> Result<Vec<Request>, Malformed> {
         self.partial.extend_from_slice(data);
@@ -409,12 +402,6 @@ impl Outgoing {
         let before = self.kept.partition_point(|chunk| chunk.first + chunk.messages <= index);
         let entries = self.kept.range(before..).flat_map(Chunk::entries);
         entries.skip_while(move |entry| entry.index < index)
-    }
-
-    /// Ends the link. Passes the messages that the subscriber has not handled to `f`.
-    pub fn end(mut self, mut f: impl FnMut(&[u8])) {
-        self.flush();
-        self.kept_from(self.acknowledged).for_each(|entry| f(entry.bytes));
     }
 }
 

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use super::Publishing;
-use super::source::Source;
+use super::{Publishing, Source};
 use crate::node::codec::Agreed;
 use crate::node::link::hub::{Command, Hub, Remote, Route, other_codec};
 use crate::node::link::record::Outgoing;
 use crate::node::peers::remember;
 use crate::node::quic::Limits;
 use crate::node::registry::Arrived;
+use crate::node::wire::readiness::Readiness;
 use crate::node::wire::{LinkEnd, PublisherTerms, Subscribe, Subscribed, encode_frame};
 use crate::node::{Ended, Event, NodeId, Refusal};
 use crate::{Address, Seq};
@@ -85,16 +85,27 @@ impl Hub {
             Applicant { node, request: &request, format, answers, has_waited, had_message };
         let Admitted { address, route, open } = admission.admit(self, applicant);
         let (remote, commands) =
-            Remote::new(peer.clone(), &request, address, route, self.presence.add_remote());
+            Remote::new(peer.clone(), &request, address, route, self.presence.add(true));
         remote.tell(Command::Attach { received, send, recv });
         remotes.push(remote.clone());
         drop(remotes);
 
         let Opened { account, joined_at, lacks } = open(remote.clone());
-        let answer = self.accept(joined_at, lacks);
         self.count_subscribers();
         self.core.tell(&Event::Subscribed { node: node.clone(), topic: self.name.clone() });
-        let link = Publishing::new(self.clone(), (remote, commands), account, place, answer);
+        peer.begin_link();
+        let link = Publishing {
+            hub: self.clone(),
+            remote,
+            account,
+            answer: self.accept(joined_at, lacks),
+            commands,
+            has_command: Readiness::new(),
+            stopping: None,
+            subscribers_reason: Ended::Dropped,
+            is_confirmed: false,
+            place,
+        };
         self.core.tasks.spawn_link(Box::new(link).run());
     }
 

@@ -8,13 +8,11 @@
 //! what was sent to it. *At once*, if the subscriber or its node is gone, or it was removed: what it has not handled is
 //! undelivered.
 //!
-//! The task takes its messages from a `source`. `accept` begins a link.
+//! `accept` begins a link.
 
 mod accept;
-mod source;
 
 pub(crate) use accept::{Admission, Admitted, Applicant, Opened};
-pub(crate) use source::{Halt, Source, Taking};
 
 use std::future::poll_fn;
 use std::ops::ControlFlow;
@@ -24,19 +22,73 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quinn::SendStream;
+use smallbox::space::S64;
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::hub::{Command, Commands, Hub, Remote};
-use super::record::Request;
+use super::record::{Malformed, Request};
+use crate::engine::Backlog;
 use crate::node::Ended;
 use crate::node::core::GOODBYE;
 use crate::node::peers::Place;
-use crate::node::tasks::BoxFuture;
+use crate::node::tasks::{BoxFuture, InlineFuture};
 use crate::node::wire::readiness::{Readiness, when_woken};
 use crate::node::wire::{Question, Reader, StreamEnd, ask_for_subscription, skip_to_end};
 
 /// How long a subscriber may be without a stream while its node is connected.
 const DETACHED_MAX: Duration = Duration::from_secs(10);
+
+/// Why an account takes nothing more.
+pub(crate) enum Halt {
+    /// Its source has closed. The link ends when the subscriber has handled the rest.
+    Closed,
+    /// The link has to end at once.
+    End(Ended),
+}
+
+pub(crate) type Taking<'a> = InlineFuture<'a, Result<(), Halt>, S64>;
+
+/// What the task of a link needs of its *account*, which owns the messages for one subscriber.
+pub(crate) trait Source: Send + 'static {
+    /// The size of the buffer for the subscriber's requests.
+    fn read_bytes(&self) -> usize;
+
+    /// Whether [`take`](Self::take) may be called.
+    fn can_take(&self) -> bool;
+
+    /// Waits for messages, or for another change, and makes a chunk of what is there.
+    ///
+    /// Cancel safe: it takes nothing before its last wait is over.
+    fn take(&mut self) -> Taking<'_>;
+
+    /// Returns what the stream has to take next.
+    fn next_write(&mut self) -> Option<Bytes>;
+
+    /// Another stream takes over, for a subscriber that has received so many messages.
+    fn resume(&mut self, received: u64) -> Result<(), Malformed>;
+
+    /// Handles what the subscriber says. Returns its requests.
+    fn handle_data(&mut self, data: &[u8]) -> Result<Vec<Request>, Malformed>;
+
+    /// Drops `done` when these messages are handled or reported, and those before them. By default, a flush does not
+    /// wait for the link.
+    fn add_flush(&mut self, _: Backlog, _done: oneshot::Sender<()>) {}
+
+    /// Publishes what has changed. Called after each step.
+    fn update(&mut self);
+
+    /// Whether the subscriber has handled everything that was sent to it by now.
+    fn is_empty(&self) -> bool;
+
+    /// Returns what the task has to await before the close, if there is anything.
+    fn before_close(&self) -> Option<BoxFuture<'_, ()>> {
+        None
+    }
+
+    /// Drops the account, for this reason.
+    fn close(self: Box<Self>, reason: Ended);
+}
 
 /// Serves one subscriber, until the link ends.
 struct Publishing {
@@ -81,28 +133,6 @@ enum Step {
 }
 
 impl Publishing {
-    fn new(
-        hub: Arc<Hub>,
-        (remote, commands): (Arc<Remote>, Commands),
-        account: Box<dyn Source>,
-        place: Place,
-        answer: Bytes,
-    ) -> Self {
-        remote.peer.begin_link();
-        Self {
-            hub,
-            remote,
-            account,
-            answer,
-            commands,
-            has_command: Readiness::new(),
-            stopping: None,
-            subscribers_reason: Ended::Dropped,
-            is_confirmed: false,
-            place,
-        }
-    }
-
     /// In a box, since the task would otherwise have space for this struct three times.
     async fn run(mut self: Box<Self>) {
         let peer = self.remote.peer.clone();

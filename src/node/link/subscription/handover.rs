@@ -4,16 +4,18 @@
 //!
 //! All waits are cancel safe, and None says that the receiver has gone.
 
+use std::future::pending;
+use std::sync::Arc;
 use std::time::Instant;
 
-use super::outcomes::Outcomes;
 use super::sink::{Sink, Supply};
-use crate::Seq;
-use crate::engine::Activity;
+use super::{Outcomes, Subscription};
 use crate::node::NodeId;
 use crate::node::time::now;
+use crate::{Progress, Seq};
 
 pub(crate) struct Handover {
+    pub(crate) subscription: Arc<Subscription>,
     pub(crate) sink: Box<dyn Sink>,
     pub(crate) outcomes: Box<dyn Outcomes>,
     /// How many messages the run has that waits for its numbers.
@@ -35,8 +37,20 @@ struct Check {
 }
 
 impl Handover {
-    pub(crate) fn new(sink: Box<dyn Sink>, outcomes: Box<dyn Outcomes>) -> Self {
-        Self { sink, outcomes, run: None, placed: 0, last: Seq::ZERO, last_check: None }
+    pub(crate) fn new(
+        to: Arc<Subscription>,
+        sink: Box<dyn Sink>,
+        outcomes: Box<dyn Outcomes>,
+    ) -> Self {
+        Self {
+            subscription: to,
+            sink,
+            outcomes,
+            run: None,
+            placed: 0,
+            last: Seq::ZERO,
+            last_check: None,
+        }
     }
 
     /// Returns how many messages have their numbers.
@@ -70,6 +84,25 @@ impl Handover {
         Some(())
     }
 
+    /// Returns the requests that tell the publisher of the new outcomes.
+    pub(crate) fn take_news(&mut self) -> Vec<u8> {
+        self.outcomes.take_news(&self.subscription.progress)
+    }
+
+    /// Waits until there may be [news](Self::take_news) of the messages that have their numbers by now.
+    /// Progress is news when it has passed `count` of them, or all.
+    pub(crate) fn news(&self, count: u64) -> impl Future<Output = ()> + Send + use<> {
+        let (first, changed) = self.outcomes.next_news(count);
+        let progress = self.subscription.progress.clone();
+        async move {
+            tokio::select! {
+                biased;
+                () = passed(progress, first.unwrap_or_default()), if first.is_some() => {}
+                () = changed.notified() => {}
+            }
+        }
+    }
+
     /// Returns when the last [check](Self::check) was.
     pub(crate) fn checked_at(&self) -> Option<Instant> {
         self.last_check.as_ref().map(|check| check.at)
@@ -77,12 +110,20 @@ impl Handover {
 
     /// Checks a subscriber that has run out of messages after it has `taken` so many. Returns 0 if it has not looked
     /// since the last such check, and else how many checks have found new looks.
-    pub(crate) fn check(&mut self, taken: u64, activity: &Activity) -> u32 {
-        let empty_looks = activity.empty_looks();
+    pub(crate) fn check(&mut self, taken: u64) -> u32 {
+        let empty_looks = self.subscription.activity.empty_looks();
         let before = self.last_check.take().filter(|it| it.taken == taken);
         let has_looked = before.as_ref().is_some_and(|it| empty_looks > it.empty_looks);
         let rises = before.map_or(0, |it| it.rises.saturating_add(has_looked.into()));
         self.last_check = Some(Check { at: now(), taken, empty_looks, rises });
         if has_looked { rises } else { 0 }
+    }
+}
+
+/// Waits until the subscriber has handled a number. A receiver that is dropped before that ends its links itself.
+async fn passed(progress: Progress, seq: Seq) {
+    progress.reached(seq).await.ok();
+    if progress.handled() < seq {
+        pending::<()>().await;
     }
 }

@@ -4,14 +4,13 @@
 //! |---|---|
 //! | `plan` | what the subscriber has chosen |
 //! | `frontier` | how far it has come with the messages of one node |
-//! | `outcomes`, `receipts` | what the publisher has to be told of the messages of one link |
+//! | `receipts` | the [`Outcomes`] of a link whose subscriber finishes a message by handling it |
 //! | `received` | the forms in which it gets a message |
 //! | `sink`, `handover` | a lane to it; the runs on that lane |
 //! | `suppliers` | the tasks that may still bring messages |
 
 mod frontier;
 mod handover;
-mod outcomes;
 mod plan;
 mod receipts;
 mod received;
@@ -21,7 +20,6 @@ mod suppliers;
 pub use frontier::ReachedError;
 pub(crate) use frontier::Standing;
 pub(crate) use handover::Handover;
-pub(crate) use outcomes::Outcomes;
 pub(crate) use plan::{Plan, Start, share};
 pub(crate) use receipts::Verdict;
 pub(crate) use received::Wrap;
@@ -29,6 +27,7 @@ pub use received::{Delivery, Received};
 pub(crate) use sink::{Records, Sink, Supply, sink};
 pub(crate) use suppliers::Supplier;
 
+use std::any::Any;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock, Weak};
@@ -63,6 +62,39 @@ pub(crate) struct Subscription {
     observers: Mutex<Vec<Weak<SharedReceipts>>>,
     /// A message was not handled, since the subscription began to drain.
     has_lost: AtomicBool,
+}
+
+/// What has become of the messages that one link has given to a subscriber, and what its publisher has yet to be told.
+pub(crate) trait Outcomes: Any + Send + Sync {
+    /// A run is about to be sent to the subscriber.
+    fn begin_run(&self) {}
+
+    /// The run has so many messages, and ends with this number.
+    fn end_run(&self, _len: u64, _last: Seq) {}
+
+    /// The next message does not reach the subscriber. The publisher is told the `rejection`, if there is one.
+    fn add_gap(&mut self, subscription: &Subscription, rejection: Option<&Undeliverable>);
+
+    /// The subscriber will not begin the message with this index.
+    fn add_recalled(&mut self, index: u64);
+
+    /// Follows a [confirmation](crate::node::link::record::Note::Confirmed) of the publisher.
+    fn confirm(&mut self, number: u64);
+
+    /// Frees the memory that only a busy link needs.
+    fn shrink(&self) {}
+
+    /// Another stream takes over. What the last one has carried may be lost.
+    fn resume(&mut self);
+
+    /// Whether the present stream has yet to tell the outcome of a message.
+    fn is_open(&self) -> bool;
+
+    /// Returns the requests that tell the publisher what is new.
+    fn take_news(&mut self, progress: &Progress) -> Vec<u8>;
+
+    /// Returns the number at which the subscriber's progress is news, if any, and what notifies of other news.
+    fn next_news(&self, count: u64) -> (Option<Seq>, Arc<Notify>);
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,8 +9,7 @@ use std::sync::Arc;
 
 use tokio::sync::Notify;
 
-use super::Subscription;
-use super::outcomes::Outcomes;
+use super::{Outcomes, Subscription};
 use crate::engine::Outcome;
 use crate::node::link::record::Incoming;
 use crate::node::loss::recall_cause;

@@ -1,6 +1,6 @@
 //! What a subscriber receives: the bare message, or the message with its origin.
 
-use super::outcomes::Outcomes;
+use super::Outcomes;
 use crate::Seq;
 use crate::node::NodeId;
 use crate::node::link::record::Label;

@@ -6,14 +6,14 @@ use std::ops::Range;
 
 use smallbox::{smallbox, space::S16};
 
-use super::outcomes::Outcomes;
+use super::Outcomes;
 use super::received::Wrap;
 use crate::node::codec::Agreed;
 use crate::node::link::message::AnyMessage;
 use crate::node::link::record::{Incoming, Label, Packer, Record, Unreadable};
 use crate::node::tasks::InlineFuture;
 use crate::node::{Message, NodeId};
-use crate::{Sender, Seq, Source};
+use crate::{Address, Sender, Seq, Source};
 
 /// Where the messages of a run come from.
 pub(crate) enum Supply<'a, 'b> {
@@ -56,15 +56,9 @@ pub(crate) trait Sink: Send + Sync {
 
     fn unread(&self) -> u64;
 
-    /// Returns how many unread messages all lanes of the subscriber have.
-    fn unread_in_all_lanes(&self) -> u64;
+    fn address(&self) -> Address<()>;
 
     fn is_closed(&self) -> bool;
-
-    fn has_lost_receiver(&self) -> bool;
-
-    /// Whether a thread that spins may read the lane, as in a merge.
-    fn serves_spinning(&self) -> bool;
 
     /// Wakes the subscriber, so that it looks at its lanes again. Returns whether a thread or a task was waiting.
     fn prompt(&self) -> bool;
@@ -100,14 +94,9 @@ impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
             Supply::Copies(copies) => permit.send_run(std::iter::from_fn(|| {
                 copies.pop_front().map(|(label, copy)| wrap(label, copy.into_typed()))
             })),
-            Supply::Link(Records {
-                incoming,
-                packer,
-                agreed,
-                has_labels,
-                undecodable,
-                unreadable,
-            }) => {
+            Supply::Link(records) => {
+                let Records { incoming, packer, agreed, has_labels, undecodable, unreadable } =
+                    records;
                 let (format, has_labels) = (agreed.format::<T>(), *has_labels);
                 permit.send_run(std::iter::from_fn(|| {
                     let record = incoming.next_record().map_err(|error| *unreadable = Some(error));
@@ -142,20 +131,12 @@ impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
         self.0.len() as u64
     }
 
-    fn unread_in_all_lanes(&self) -> u64 {
-        self.0.address().unread()
+    fn address(&self) -> Address<()> {
+        self.0.address().cast()
     }
 
     fn is_closed(&self) -> bool {
         self.0.is_closed()
-    }
-
-    fn has_lost_receiver(&self) -> bool {
-        self.is_closed() && self.0.address().has_left()
-    }
-
-    fn serves_spinning(&self) -> bool {
-        self.0.address().endpoint.inbox.serves_spinning()
     }
 
     fn prompt(&self) -> bool {

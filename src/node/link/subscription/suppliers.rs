@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::Notify;
 
+use crate::node::tasks::wait_until;
 use crate::sync::Mutex;
 
 /// Each subscription has this, and a `watch` would take five times the memory.
@@ -42,22 +43,12 @@ impl Suppliers {
 
     /// Waits until the subscriber waits for the end of its messages.
     pub(crate) async fn closing(&self) {
-        self.wait_until(|state| state.is_closing).await;
+        wait_until(&self.changed, || self.state.lock().is_closing).await;
     }
 
     /// Waits until no task brings a further message.
     pub(crate) async fn ended(&self) {
-        self.wait_until(|state| state.count == 0).await;
-    }
-
-    async fn wait_until(&self, holds: fn(&State) -> bool) {
-        loop {
-            let changed = self.changed.notified();
-            if holds(&self.state.lock()) {
-                return;
-            }
-            changed.await;
-        }
+        wait_until(&self.changed, || self.state.lock().count == 0).await;
     }
 }
 

@@ -28,6 +28,7 @@ use super::feeder::join_group;
 use super::handle::WorkerHandle;
 use super::job::{AskError, Job, Responded, Response, Retry, Tag};
 use super::schedule::{Recall, Wait};
+use super::work::Loss;
 use super::worker::{Health, Profile};
 use super::{Pool, Rules};
 use crate::Address;
@@ -211,7 +212,8 @@ impl InFlight {
     fn give_up(&mut self, job: Job, reason: &Undeliverable) {
         self.finished.push(job.tag);
         let error = AskError::Undeliverable(reason.clone());
-        self.rules().work.give_up(&self.hub, vec![job], &self.node, reason, &error);
+        let loss = Loss { node: &self.node, reason: reason.clone(), error };
+        self.rules().work.give_up(&self.hub, vec![job], loss);
     }
 
     /// The worker has failed at the job with this index. That is repeated, if it has repeats left.
@@ -387,7 +389,7 @@ impl InFlight {
         let lost_count = lost.len();
         self.finished.extend(lost.iter().map(|job| job.tag));
         let error = AskError::Lost { node: node.clone(), reason };
-        work.give_up(&hub, lost, &node, &Undeliverable::Ended(reason), &error);
+        work.give_up(&hub, lost, Loss { node: &node, reason: Undeliverable::Ended(reason), error });
         self.health.is_paused = true;
         self.update();
 

@@ -25,7 +25,7 @@ use crate::node::identity::random;
 use crate::node::link::record::Label;
 use crate::node::link::{
     Admission, Admitted, Applicant, Hub, NewLocal, Opened, Pace, Plan, ReceiverView, Route, Start,
-    Subscription, Wrap, share,
+    Subscription, Wrap, share, sink,
 };
 use crate::node::tasks::BoxFuture;
 use crate::node::{Ended, Gap, Message, Undeliverable};
@@ -148,7 +148,7 @@ impl<T: Message> Admission for Subscribers<T> {
 }
 
 /// The route to a plain subscriber: a member of the group stands for it.
-pub(crate) struct InGroup {
+struct InGroup {
     member: Address<()>,
     /// Set if a task reads the member for a subscriber of this node.
     forwarder: Option<ReceiverView>,
@@ -169,10 +169,6 @@ impl Route for InGroup {
 
     fn is_member(&self, hub: &Hub) -> bool {
         hub.group.members().contains(&self.member)
-    }
-
-    fn outlasts_leave(&self) -> bool {
-        false
     }
 
     fn forwarder(&self) -> Option<&ReceiverView> {
@@ -227,7 +223,7 @@ fn add<T: Message, U: Wrap<T>>(
         receiver: ReceiverView::of(&mut receiver),
         member: route.member.clone(),
         route: Box::new(route),
-        recipient: Box::new(Plain),
+        recipient: Box::new(Plain(hub.core.limits)),
     })?;
     Some(receiver)
 }
@@ -251,10 +247,8 @@ fn tell_missing(
     {
         subscription.own.add_gap(Seq::new(start.after.get() + 1)..=lacks);
         let node = hub.core.id.clone();
-        drop(hub.tell_gap(
-            address,
-            Gap { node, count: None, reason: Undeliverable::TooOld, was_silent: false },
-        ));
+        let gap = Gap { node, count: None, reason: Undeliverable::TooOld, was_silent: false };
+        drop(hub.tell_gap(address, gap));
         address.assign_sent();
     }
 }

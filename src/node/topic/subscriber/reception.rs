@@ -1,24 +1,24 @@
 //! A plain subscriber's end of a link. The publisher sends ahead up to a limit in bytes, and recalls nothing.
 
-use crate::engine::Activity;
 use crate::node::Ended;
 use crate::node::codec::Agreed;
 use crate::node::link::record::Note;
-use crate::node::link::{
-    Closing, Destination, Handover, Outcomes, Reception, Recipient, Subscription,
-};
+use crate::node::link::{Closing, Handover, Outcomes, Reception, Recipient, Subscription};
 use crate::node::quic::Limits;
 
 /// The most that a publisher may state as its limit.
 const BACKLOG_MAX: u64 = 1 << 30;
 
-pub(super) struct Plain;
+pub(super) struct Plain(pub(super) Limits);
 
 impl Recipient for Plain {
-    fn open(&self, to: &Destination, _: Option<Agreed>) -> (Box<dyn Outcomes>, Box<dyn Reception>) {
-        let backlog_max = to.hub.core.limits.unhandled_bytes.max(Limits::DEFAULT.unhandled_bytes);
-        let reception = PlainReception { backlog_max, is_awaited: false, placed_before: 0 };
-        (to.subscription.new_receipts(None), Box::new(reception))
+    fn new_outcomes(&self, of: &Subscription, _: Option<Agreed>) -> Box<dyn Outcomes> {
+        of.new_receipts(None)
+    }
+
+    fn new_reception(&self) -> Box<dyn Reception> {
+        let backlog_max = self.0.unhandled_bytes.max(Limits::DEFAULT.unhandled_bytes);
+        Box::new(PlainReception { backlog_max, is_awaited: false, placed_before: 0 })
     }
 
     /// The count is that of all messages of the link.
@@ -60,7 +60,8 @@ impl Reception for PlainReception {
         }
         let is_empty = !lane.has_run() && lane.sink.unread() == 0;
         // The receiver frees the old lane, and one that spins must not call the allocator.
-        if is_empty && !lane.sink.is_closed() && !lane.sink.serves_spinning() {
+        let may_spin = || lane.sink.address().endpoint.inbox.serves_spinning();
+        if is_empty && !lane.sink.is_closed() && !may_spin() {
             lane.sink = lane.sink.new_lane();
         }
         true
@@ -68,21 +69,16 @@ impl Reception for PlainReception {
 
     /// Asks each time that the subscriber has read all that has arrived, and wants more. That lets the publisher send
     /// another `unhandled_max`.
-    fn ask_to_complete(
-        &mut self,
-        lane: &mut Handover,
-        activity: &Activity,
-        received: u64,
-    ) -> Option<Closing> {
+    fn ask_to_complete(&mut self, lane: &mut Handover, received: u64) -> Option<Closing> {
         // A batch ends with empty looks of its own, which can come long after it has emptied the lane. So the first
         // rise of their count shows nothing.
-        let wants_more = lane.sink.unread() == 0
-            && (lane.check(lane.placed(), activity) > 1 || lane.sink.prompt());
+        let wants_more =
+            lane.sink.unread() == 0 && (lane.check(lane.placed()) > 1 || lane.sink.prompt());
         wants_more.then_some(Closing::AskedAt(received))
     }
 
-    fn take_news(&mut self, lane: &mut Handover, subscription: &Subscription) -> Vec<u8> {
-        let news = lane.outcomes.take_news(&subscription.progress);
+    fn take_news(&mut self, lane: &mut Handover) -> Vec<u8> {
+        let news = lane.take_news();
         self.is_awaited = self.is_awaited && self.is_open(lane);
         news
     }

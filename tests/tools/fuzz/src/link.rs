@@ -59,10 +59,11 @@ fn read(bytes: &[u8], piece: usize) -> (Vec<String>, bool) {
 fn requests(bytes: &[u8], piece: usize) -> (Vec<String>, bool) {
     let (mut outgoing, mut requests) = (Outgoing::new(Seq::ZERO), Vec::new());
     for piece in bytes.chunks(piece) {
-        match outgoing.handle_data(piece) {
-            Ok(more) => requests.extend(more.iter().map(|request| format!("{request:?}"))),
-            Err(Malformed) => return (requests, true),
+        let Ok(more) = outgoing.read_requests(piece) else { return (requests, true) };
+        if more.iter().any(|request| outgoing.handle_request(request) == Err(Malformed)) {
+            return (requests, true);
         }
+        requests.extend(more.iter().map(|request| format!("{request:?}")));
     }
     (requests, false)
 }
