@@ -1,4 +1,5 @@
-//! The wire format: what a datagram, or a message over a connection, consists of. `docs/wire.md` has every byte.
+//! The wire format: what a datagram, or a message over a connection, consists of. `docs/internals/wire.md` has every
+//! byte.
 //!
 //! ```text
 //!   header   version and kind │ cluster │ sender: identity, life, incarnation │ number │ target, if there is one

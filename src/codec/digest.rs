@@ -1,7 +1,7 @@
 //! A digest of a value's tokens, to compare values that have no `PartialEq`.
 //!
 //! It ignores the order within collections, because two equal `HashSet`s differ in it. Journals store digests, so
-//! `docs/wire.md` fixes the hash.
+//! `docs/internals/wire.md` fixes the hash.
 
 use std::mem::{discriminant, take};
 

@@ -14,7 +14,7 @@ fn sum(parts: &[&[u8]]) -> [u8; 4] {
     crc32fast::hash(&parts.concat()).to_le_bytes()
 }
 
-/// Returns a journal of one segment, by the format of `docs/wire.md`.
+/// Returns a journal of one segment, by the format of `docs/internals/wire.md`.
 ///
 /// Random bytes never have the right sums. So the input is a list of blocks, which get their sums here: the length of
 /// the body, the step to its last number, the step of the time, a byte that may spoil the block, and the body.

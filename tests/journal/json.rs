@@ -55,7 +55,7 @@ impl Type {
         }
     }
 
-    /// Adds the type to a layout, as `docs/wire.md` has it. Returns its index.
+    /// Adds the type to a layout, as `docs/internals/wire.md` has it. Returns its index.
     fn describe(&self, types: &mut Vec<serde_json::Value>) -> usize {
         let mut members = |all: &mut dyn Iterator<Item = &Self>, has_names: bool| {
             let member = |(it, name): (&Self, _)| {

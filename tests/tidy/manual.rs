@@ -1,4 +1,5 @@
-//! The manual reads well on a git host, and rustdoc has all of it. `docs/contributing.md` describes the form of a page.
+//! The manual is short, it reads well on a git host, and rustdoc has all pages for users.
+//! `docs/internals/contributing.md` describes the form of a page.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,23 +11,29 @@ use pulldown_cmark::{
 
 use super::{File, check, files, is_comment, root};
 
-/// The names of the pages in `docs/`, with `.md`.
-fn names_in_docs() -> Vec<String> {
-    let entries = fs::read_dir(root().join("docs")).unwrap();
+/// The names of the pages in a directory, with `.md`, and without its index.
+fn names_in(directory: &str) -> Vec<String> {
+    let entries = fs::read_dir(root().join(directory)).unwrap();
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let mut names: Vec<String> =
         names.filter(|name| name.ends_with(".md") && name != "README.md").collect();
     names.sort();
-    assert!(names.len() >= 20, "found {} pages only", names.len());
+    assert!(names.len() >= 5, "found {} pages only in {directory}", names.len());
     names
 }
 
+/// Each of these has pages, and a `README.md` that lists them.
+const DIRECTORIES: [&str; 2] = ["docs", "docs/internals"];
+
 pub(super) fn pages() -> Vec<File> {
-    let in_docs = names_in_docs().into_iter().map(|name| format!("docs/{name}"));
+    let in_docs = DIRECTORIES.into_iter().flat_map(|directory| {
+        names_in(directory).into_iter().map(move |name| format!("{directory}/{name}"))
+    });
     let readmes = [
         "README.md",
         "docs/README.md",
         "docs/examples/README.md",
+        "docs/internals/README.md",
         "loom-tests/README.md",
         "tests/README.md",
         "perf/README.md",
@@ -183,9 +190,11 @@ fn each_kind_of_fault_in_a_page_is_found() {
 
 #[test]
 fn the_index_lists_each_page() {
-    let listed = Rendered::of(&File::read("docs/README.md").text).targets;
-    for name in names_in_docs() {
-        assert!(listed.contains(&name), "docs/README.md does not list {name}");
+    for directory in DIRECTORIES {
+        let listed = Rendered::of(&File::read(&format!("{directory}/README.md")).text).targets;
+        for name in names_in(directory) {
+            assert!(listed.contains(&name), "{directory}/README.md does not list {name}");
+        }
     }
 }
 
@@ -207,7 +216,7 @@ fn only_rustdoc_reads_the_pages() {
 }
 
 fn pages_in_rustdoc() -> impl Iterator<Item = File> {
-    let names = names_in_docs().into_iter().chain(["README.md".to_owned()]);
+    let names = names_in("docs").into_iter().chain(["README.md".to_owned()]);
     names.map(|name| File::read(&format!("docs/{name}")))
 }
 
@@ -355,12 +364,14 @@ fn doc_comments_link_to_headings_that_exist() {
     });
 }
 
-/// `docs/engine.md` names files by their paths in `src/engine/`.
+/// These pages name files by their paths in `src/engine/`.
 #[test]
 fn every_file_that_the_manual_names_exists() {
-    let page = File::read("docs/engine.md").text;
-    for quoted in page.split('`').skip(1).step_by(2).filter(|quoted| quoted.ends_with(".rs")) {
-        assert!(root().join("src/engine").join(quoted).exists(), "docs/engine.md names {quoted}");
+    for page in ["docs/engine.md", "docs/internals/numbering.md"].map(File::read) {
+        let quoted = page.text.split('`').skip(1).step_by(2);
+        for file in quoted.filter(|quoted| quoted.ends_with(".rs")) {
+            assert!(root().join("src/engine").join(file).exists(), "{} names {file}", page.path);
+        }
     }
 }
 
@@ -373,11 +384,15 @@ fn tests_of_promises() -> String {
 fn each_promise_has_its_tests() {
     let labels = |text: &str, opening| -> Vec<String> {
         let rows = text.lines().filter_map(|line| line.strip_prefix::<&str>(opening));
-        rows.map(|row| row.chars().take_while(char::is_ascii_alphanumeric).collect()).collect()
+        let label = |row: &str| row.chars().take_while(char::is_ascii_alphanumeric).collect();
+        let mut labels: Vec<String> = rows.map(label).collect();
+        labels.sort();
+        labels
     };
     let page = File::read("docs/engine.md").text;
     let promises = page.split("\n## ").find(|section| section.starts_with("Promises")).unwrap();
-    assert_eq!(labels(promises, "- **"), labels(&tests_of_promises(), "| "));
+    let promises = promises.to_owned() + &File::read("docs/internals/promises.md").text;
+    assert_eq!(labels(&promises, "- **"), labels(&tests_of_promises(), "| "));
 }
 
 /// A test is named by its module, such as `whole::promises::o1_dense` and `loom::o5_clock_safety`.

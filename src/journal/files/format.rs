@@ -1,4 +1,4 @@
-//! The bytes of a journal, version 1. `docs/wire.md` lists them. All numbers are little-endian.
+//! The bytes of a journal, version 1. `docs/internals/wire.md` lists them. All numbers are little-endian.
 //!
 //! Each sum is a CRC-32. It begins with the journal's id, and for a block also with the number of its segment. A block
 //! has its own offset. So a block that the file system has left over from elsewhere is never valid.

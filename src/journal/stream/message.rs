@@ -1,4 +1,4 @@
-//! The messages of a stream, version 1. `docs/wire.md` lists their bytes. All numbers are little-endian.
+//! The messages of a stream, version 1. `docs/internals/wire.md` lists their bytes. All numbers are little-endian.
 //!
 //! Blocks and snapshots travel in pieces, and count with the last one. Other messages may pass between the pieces of a
 //! snapshot. A message of another run drops what is unfinished.

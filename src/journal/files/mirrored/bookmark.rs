@@ -1,4 +1,5 @@
-//! The file `stream`: which stream a folder copies, and where a mirror goes on reading. `docs/wire.md` has its bytes.
+//! The file `stream`: which stream a folder copies, and where a mirror goes on reading. `docs/internals/wire.md` has
+//! its bytes.
 
 use std::io;
 
