@@ -182,8 +182,8 @@ fn the_tests_in_c_call_each_function() {
 #[test]
 fn the_guide_has_its_program_and_names_only_what_there_is() {
     let (guide, header) = (fs::read_to_string(path("docs/c.md")).unwrap(), generated());
-    assert!(guide.contains(&fs::read_to_string(path("tests/c/clock.c")).unwrap()));
-    let server = fs::read_to_string(path("tests/c/serve.c")).unwrap();
+    assert!(guide.contains(&fs::read_to_string(path("docs/examples/c/clock.c")).unwrap()));
+    let server = fs::read_to_string(path("docs/examples/c/serve.c")).unwrap();
     let start = server.find("static sigset_t").unwrap();
     let end = server.find("\nstatic void serve_until").unwrap();
     assert!(guide.contains(&format!("```c\n{}```", &server[start..end])));

@@ -30,6 +30,8 @@ pub(super) fn pages() -> Vec<File> {
         names_in(directory).into_iter().map(move |name| format!("{directory}/{name}"))
     });
     let readmes = [
+        ".github/CONTRIBUTING.md",
+        ".github/SECURITY.md",
         "README.md",
         "docs/README.md",
         "docs/examples/README.md",
