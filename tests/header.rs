@@ -187,7 +187,8 @@ fn the_guide_has_its_program_and_names_only_what_there_is() {
     let start = server.find("static sigset_t").unwrap();
     let end = server.find("\nstatic void serve_until").unwrap();
     assert!(guide.contains(&format!("```c\n{}```", &server[start..end])));
-    for word in guide.split(|c: char| !c.is_ascii_alphanumeric() && c != '_') {
+    let pages = guide + &fs::read_to_string(path("docs/porting.md")).unwrap();
+    for word in pages.split(|c: char| !c.is_ascii_alphanumeric() && c != '_') {
         assert!(!word.to_lowercase().starts_with("mainspring_") || header.contains(word), "{word}");
     }
 }

@@ -30,12 +30,9 @@
 //! | `receive` | what a message causes |
 //!
 #![cfg_attr(doc, doc = links!(
-    Config::lan, Config::suspicion_periods, Config::wan, DataError, Event, Event::Broadcast, Event::Metadata, Identity,
-    Membership, Membership::announce, Membership::backlog, Membership::broadcast, Membership::handle_data,
-    Membership::handle_timer, Membership::leave, Membership::len, Membership::me, Membership::members, Membership::new,
-    Membership::set_config, Membership::set_metadata, Membership::with_life, Notification, Notification::MemberUp,
-    Notification::Rename, OwnedNotification, Runtime, Runtime::notify_more, Runtime::send_stream, Runtime::send_to,
-    Timer,
+    Config::lan, Config::suspicion_periods, Config::wan, Event::Metadata, Membership, Membership::broadcast,
+    Membership::leave, Membership::set_metadata, Notification::MemberUp, Runtime, Runtime::send_stream,
+    Runtime::send_to,
 ))]
 #![cfg_attr(doc, doc = include_str!("../../docs/cluster.md"))]
 

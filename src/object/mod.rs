@@ -20,12 +20,12 @@
 //! -->
 //!
 #![cfg_attr(doc, doc = links!(
-    ContractError, DataVersion, DescriptorError, Exchange, Exchange::on, Exchange::read, Exchange::read_async,
-    Exchange::state_at, ExchangeBuilder::linger, ExchangeBuilder::state_max, Freshness,
-    JsonDeserializeState::try_json_deserialize, ObjectDescriptor, ObjectExposeContract,
-    ObjectExposeContract::set_capacity, ObjectObserveContract, ObjectState::json, ObjectStateSink,
-    ObjectStateSink::wait_ended, ObjectStateStream, ObjectStateStream::has_new_home, ObjectStateStream::is_repeat,
-    SinkError, TagExposeContract, TagObserveContract, TagObserveContract::missed, mainspring::Engine::cut,
+    ContractError, DataVersion, DescriptorError, Exchange::on, Exchange::read, Exchange::read_async, Exchange::state_at,
+    ExchangeBuilder::linger, ExchangeBuilder::state_max, Freshness, JsonDeserializeState::try_json_deserialize,
+    ObjectDescriptor, ObjectExposeContract, ObjectExposeContract::set_capacity, ObjectObserveContract,
+    ObjectState::json, ObjectStateSink, ObjectStateSink::wait_ended, ObjectStateStream, ObjectStateStream::has_new_home,
+    ObjectStateStream::is_repeat, SinkError, TagExposeContract, TagObserveContract, TagObserveContract::missed,
+    mainspring::Engine::cut,
 ))]
 #![cfg_attr(all(doc, any(not(doctest), feature = "net")), doc = include_str!("../../docs/object.md"))]
 #![cfg_attr(

@@ -352,7 +352,7 @@ fn doc_comments_link_to_headings_that_exist() {
             for link in line.split("crate::").skip(1) {
                 let link = link.split(')').next().unwrap();
                 let Some((module, anchor)) = link.split_once('#') else { continue };
-                let page = match module {
+                let page = match module.trim_start_matches("manual::") {
                     "how_it_works" => "engine",
                     "own_events" => "events",
                     module => module,

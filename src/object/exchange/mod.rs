@@ -37,6 +37,7 @@ use crate::{AddressError, Cut, Engine};
 /// This is a handle. Clones belong to the same exchange. Contracts go on when the last handle is dropped.
 ///
 /// An object is named by `(tags, value)`, by `(value,)`, by a `serde_json::Value` or by an [`ObjectDescriptor`].
+/// [Porting](crate::manual::porting#from-hakuban) lists the differences from hakuban's `Exchange`.
 ///
 /// Each exchange has a thread for its timers, which starts on demand, and ends after a second without a timer.
 ///
@@ -70,35 +71,6 @@ use crate::{AddressError, Cut, Engine};
 /// Reading takes no lock, unless a stream has to wait. Changes of contracts take one lock of the exchange. A change for
 /// a tag holds it for all objects with that tag, and the table of names is rebuilt under it as it grows. Elected
 /// exposers and readers in the process go on meanwhile.
-///
-/// # From hakuban
-///
-/// | hakuban | here |
-/// |---|---|
-/// | `Exchange`, the four contracts, `with_capacity`, streams, sinks, the JSON traits | the same |
-/// | four builder types | `ContractBuilder`; `try_build` returns a descriptor's error |
-/// | `ObjectDescriptor`, `TagDescriptor` | `new` returns a `Result`; `json` and `tags` are methods; `1` equals `1.0` |
-/// | `version`, `with_version`: the wall clock | the exchange assigns the version; put your own into the data |
-/// | a state with a lower version is dropped in silence | versions only rise |
-/// | `synchronized`, `with_synchronized` | `freshness`, with a reason; drop the sink to make a state stale |
-/// | `format: Vec<String>` | `DataFormat` |
-/// | a deposed sink can write | it gets its state back |
-/// | the next sink comes when the last one is dropped | it comes when the last one has ended |
-/// | `HakubanStreamExt` | `ObjectStreamExt` |
-/// | `rebalance` has to be called, or memory is lost | the load evens out without it |
-/// | `#load-limit`, with a ramp | `with_limit`; call `TagExposeContract::set_limit` for a ramp |
-/// | `tokio_runtime::WebsocketListener`, `WebsocketConnector` | the same, in this module; they need no runtime |
-/// | its wire | **another one**: an exchange of hakuban and one of mainspring do not connect |
-/// | `#name` in the URL | `ConnectorBuilder::name` |
-/// | `#timeout`, `#keep-alive` in the URL | `ListenerBuilder::idle_timeout` |
-/// | a listener admits all | beyond loopback it needs tokens, or has to be open; it has TLS |
-/// | an exchange without a connection elects by itself | with a connector, only the root elects |
-/// | `hakuban-router`, with `--bind` and `--connect` | `mainspring router`, on one thread |
-/// | `--monitor-tag` | the page and the metrics of the router |
-/// | `snapshot`, monitor objects | `Exchange::snapshot`, `cluster_snapshot`, `mainspring objects` |
-/// | the first state is compressed | it is sent as it is |
-/// | the npm package | one of its own, with other names |
-/// | the C interface; Ruby | one of its own; none |
 #[derive(Clone)]
 pub struct Exchange {
     pub(super) shared: Arc<Shared>,
