@@ -16,23 +16,21 @@ pub type Summary = &'static [(&'static str, Highlight)];
 const CROSSBEAM: &str = "crossbeam-channel";
 const BY_HAND: &str = "crossbeam and a log by hand";
 
-/// The table of the README.
+/// The table of the README. Its last rows are the worst losses that a usual program meets.
 #[rustfmt::skip]
 pub const HEADLINE: Summary = &[
-    ("ordered",     row("`hello`",             "crossbeam-select", "the program above, as a stream")),
-    ("durable",     row(DURABLE_LONG,          "SQLite",           "calls of a state machine that survives crashes")),
-    ("exchange",    row("a flood, orders/s",   BY_HAND,            "a whole exchange with a journal, in a flood")),
-    ("engine",      row("`one-to-one`",        CROSSBEAM,          "a stream between two threads")),
-    ("engine",      row("`ping-pong`",         CROSSBEAM,          "a round trip between two threads")),
-    ("engine",      row("`funnels`",           "tokio-mpsc",       "ten tasks stream to one")),
-    ("chat-server", row(FEED_DELAY,            "tokio",            "a feed to 1,000 TCP clients, median delay")),
-    ("engine",      row("`mesh`",              "tokio-mpsc",       "actors pass single messages")),
-    ("ordered",     row("`polled-broadcast`",  "tokio",            "single messages to three receivers")),
-    ("engine",      row("`churn-shared`",      CROSSBEAM,          "a clone of a `SharedSender` for each message")),
+    ("ordered",  row("`hello`",           "crossbeam-select", "the program above, as a stream")),
+    ("durable",  row(DURABLE_LONG,        "SQLite",           "calls of a state machine that survives crashes")),
+    ("exchange", row("a flood, orders/s", BY_HAND,            "a whole exchange with a journal, in a flood")),
+    ("engine",   row("`one-to-one`",      CROSSBEAM,          "a stream between two threads")),
+    ("engine",   row("`ping-pong`",       CROSSBEAM,          "a round trip between two threads")),
+    ("engine",   row("`funnels`",         "tokio-mpsc",       "ten tasks stream to one")),
+    ("ordered",  row("`merge-tasks`",     "tokio-mpsc",       "single requests to actors that read two channels")),
+    ("engine",   row("`short-actors`",    "tokio-mpsc",       "an actor that lives for one request")),
+    ("ordered",  row("`group-visit`",     "tokio",            "a subscriber that joins for one broadcast")),
 ];
 
 const DURABLE_LONG: &str = "1,024 callers in a long run, calls/s";
-const FEED_DELAY: &str = "1000 clients, median delay, ms";
 
 /// Each use with both kinds of sending handle, beside the same peer.
 #[rustfmt::skip]

@@ -161,17 +161,17 @@ fn the_readme_shows_single_messages_once_they_are_measured_and_names_their_proce
     let repository = Repository::new();
     repository.store(&engine(&[(9, FAR, 2.0)]));
     repository.write().unwrap();
-    assert!(!repository.read("README.md").contains("single messages"));
+    assert!(!repository.read("README.md").contains("one broadcast"));
 
     let mut ordered = engine(&[(9, FAR, 7.31)]);
     ordered.head.part = "ordered".into();
-    ordered.comparisons[0].what = "`polled-broadcast`: to three".into();
+    ordered.comparisons[0].what = "`group-visit`: for one message".into();
     ordered.comparisons[0].peer = Some("tokio".into());
     ordered.head.machine.model = "Abacus".into();
     repository.store(&ordered);
     repository.write().unwrap();
     let readme = repository.read("README.md");
-    assert!(readme.contains("three receivers|tokio's `broadcast`|7.31 × faster|"), "{readme}");
+    assert!(readme.contains("one broadcast|tokio's `broadcast`|7.31 × faster|"), "{readme}");
     assert!(readme.contains("Abacus"), "{readme}");
 }
 
