@@ -200,6 +200,14 @@ fn the_index_lists_each_page() {
     }
 }
 
+/// Counts as `wc -w README.md docs/*.md` does. A new subject has to take the place of an old one.
+#[test]
+fn the_manual_for_users_has_at_most_40_000_words() {
+    let pages = pages_in_rustdoc().chain([File::read("README.md")]);
+    let words: usize = pages.map(|page| page.text.split_whitespace().count()).sum();
+    assert!(words <= 40_000, "the manual has {words} words");
+}
+
 /// A build script would run for each user, and a page that the compiler reads would build the library again.
 #[test]
 fn only_rustdoc_reads_the_pages() {
