@@ -7,12 +7,12 @@ use mainspring::Seq;
 use super::Result;
 
 pub(crate) const USAGE: &str = "\
-usage: exchange [FOLDER] [OPTION]...    the folder is target/exchange by default
+usage: exchange [DIR] [OPTION]...    the directory is target/exchange by default
   --no-traders                 start without the two made-up clients
   --at TIME                    only print the book as it was just before a time in UTC: '2026-12-31 10:31:00'
   --snapshot-every N           the most records between two snapshots [1000000]
   --history-bytes N            the size of the kept snapshots and records [1073741824]
-  --fills-kept N               fills that are kept for each client, in a new folder [1000]
+  --fills-kept N               fills that are kept for each client, in a new directory [1000]
 with the feature jetstream:
   --failover                   kill a writer, and watch its standby go on
   --servers                    run three servers of NATS until Ctrl-C
