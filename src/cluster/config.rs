@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// How a member watches the other members, and how it tells them news.
+/// How a member watches the other members, and how it spreads news.
 ///
 /// Periods and time-outs are taken as at least a millisecond and at most an hour.
 ///

@@ -74,7 +74,7 @@ use table::{ME, Table};
 use timers::Timers;
 use wire::{INCARNATION_MAX, Kind, LIFE_MAX};
 
-/// Knows which processes of a cluster are there, and tells them that this one is.
+/// Knows which processes of a cluster are there, and announces this one to them.
 ///
 /// ```
 /// # use mainspring::cluster::{Config, Membership, Notification, Runtime, Timer};
@@ -199,7 +199,7 @@ impl<T: Identity> Membership<T> {
 
     /// Joins the cluster through another member, and repeats the request until that has answered.
     ///
-    /// Several members can be named, one call each; one of them has to be there. [`Notification::Active`] tells that
+    /// Several members can be named, one call each; one of them has to be there. [`Notification::Active`] says that
     /// this member has joined. Now and then it goes on to ask the named ones that are not there.
     ///
     /// Only [`Runtime::send_to`] and [`Runtime::send_stream`] use `other`: what they do not need can be a placeholder.
@@ -219,7 +219,7 @@ impl<T: Identity> Membership<T> {
 
     /// Leaves the cluster. The other members hear that at once, and do not have to find out.
     ///
-    /// [`Event::Left`] and [`Notification::Defunct`] tell that some other members know, or that
+    /// [`Event::Left`] and [`Notification::Defunct`] say that some other members know, or that
     /// [`Config::leave_timeout`] is over. Go on handling data and timers until then.
     /// After it, this member does nothing more. A process comes back as a new [`Membership`].
     pub fn leave(&mut self, runtime: &mut (impl Runtime<T> + ?Sized)) {
@@ -237,7 +237,7 @@ impl<T: Identity> Membership<T> {
     ///
     /// Of several versions of a key, a member hears only later and later ones, and at least the last. It hears of one
     /// within seconds, or, rarely, with its next [exchange](Config::exchange_period). So do members that join
-    /// later. That suits what changes now and then, such as a setting, not a stream of messages: the cluster keeps 256
+    /// later. That suits what changes now and then, such as a setting, not frequent messages: the cluster keeps 256
     /// keys, those with the highest versions.
     ///
     /// Returns false, and sends nothing, if this member knows the same or a later version of the key: perhaps one from
@@ -298,7 +298,7 @@ impl<T: Identity> Membership<T> {
         Ok(())
     }
 
-    /// Replaces the identity of this member by an equal one, and tells the other members.
+    /// Replaces the identity of this member by an equal one, and notifies the other members.
     ///
     /// That changes a part which does not count when identities are compared, such as an address beside a name.
     ///
@@ -316,7 +316,8 @@ impl<T: Identity> Membership<T> {
         });
     }
 
-    /// Probes this member next, out of its turn: something points to its end, such as a connection that broke.
+    /// Probes this member next, ahead of the round-robin order: something points to its end, such as a connection that
+    /// broke.
     pub fn check(&mut self, id: &T) {
         if let Some(place) = self.members.find_other(id) {
             self.prober.add_urgent(place);

@@ -68,7 +68,7 @@ pub trait Runtime<T: Identity> {
         wire::for_each_page::<T>(data, |page| self.send_to(to.clone(), page));
     }
 
-    /// Hears more than [`notify`](Self::notify) tells: of suspicions, lives, metadata and broadcasts.
+    /// Hears more than [`notify`](Self::notify) reports: of suspicions, lives, metadata and broadcasts.
     fn notify_more(&mut self, event: Event<'_, T>) {
         let _ = event;
     }

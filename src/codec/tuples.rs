@@ -160,7 +160,7 @@ pub(crate) enum Likeness {
 }
 
 /// The reason to refuse a message that is [`Likeness::Ambiguous`].
-pub(crate) const AMBIGUOUS: &str = "a tuple omits a field, and serde does not tell which one: \
+pub(crate) const AMBIGUOUS: &str = "a tuple omits a field, and serde does not say which one: \
      give the fields names, or remove `skip_serializing_if`";
 
 /// Compares the tuples of two values with equal tokens. The reader of the copy has left the fields `unfilled`.

@@ -289,7 +289,7 @@ typedef struct mainspring_stream mainspring_stream;
 typedef struct mainspring_topic mainspring_topic;
 
 /**
- * Ends waits from another thread, and tells an event loop when to call again. Many waits can share one. Any threads.
+ * Ends waits from another thread, and wakes an event loop to call again. Many waits can share one. Any threads.
  */
 typedef struct mainspring_waiter mainspring_waiter;
 
@@ -634,7 +634,7 @@ enum mainspring_status mainspring_node_set_secrets(const struct mainspring_node 
 enum mainspring_status mainspring_node_reload_certificates(const struct mainspring_node *node);
 
 /**
- * Makes a receiver whose messages tell of members, connections and refusals, in their `note`. The caller owns it.
+ * Makes a receiver whose messages report members, connections and refusals, in their `note`. The caller owns it.
  * Never blocks. Any threads.
  */
 enum mainspring_status mainspring_node_events(const struct mainspring_node *node, struct mainspring_receiver **out);
@@ -672,7 +672,7 @@ enum mainspring_status mainspring_node_leave(const struct mainspring_node *node,
  * Frees a node, or NULL. Its topics close. Blocks until its thread has ended. One thread.
  *
  * A node that has not left first waits while other nodes handle its messages: five seconds at most, or one second
- * without progress. Only `mainspring_node_leave` tells whether a message was lost.
+ * without progress. Only `mainspring_node_leave` says whether a message was lost.
  */
 enum mainspring_status mainspring_node_free(struct mainspring_node *node);
 
@@ -763,7 +763,7 @@ enum mainspring_status mainspring_pending_free(struct mainspring_pending *pendin
 /**
  * Receives the next message, which the receiver owns. Blocks until there is one. One thread.
  *
- * The call passes over gaps. A message of another node counts as handled when the receiver is asked for the next one,
+ * The call skips gaps. A message of another node counts as handled when the receiver is asked for the next one,
  * or at `mainspring_receiver_handled`. With the setting stage=true, only the latter counts.
  */
 enum mainspring_status mainspring_receiver_recv(const struct mainspring_receiver *receiver,

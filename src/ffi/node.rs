@@ -188,7 +188,7 @@ extern "C" fn mainspring_node_reload_certificates(
     call(|| required(node)?.0.reload_certificates().map_err(invalid))
 }
 
-/// Makes a receiver whose messages tell of members, connections and refusals, in their `note`. The caller owns it.
+/// Makes a receiver whose messages report members, connections and refusals, in their `note`. The caller owns it.
 /// Never blocks. Any threads.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_node_events(
@@ -243,7 +243,7 @@ extern "C" fn mainspring_node_leave(
 /// Frees a node, or NULL. Its topics close. Blocks until its thread has ended. One thread.
 ///
 /// A node that has not left first waits while other nodes handle its messages: five seconds at most, or one second
-/// without progress. Only `mainspring_node_leave` tells whether a message was lost.
+/// without progress. Only `mainspring_node_leave` says whether a message was lost.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_node_free(node: Option<Box<mainspring_node>>) -> mainspring_status {
     free(node)

@@ -278,7 +278,7 @@ impl<T: Shown> Source for Typed<T> {
 
 /// Receives the next message, which the receiver owns. Blocks until there is one. One thread.
 ///
-/// The call passes over gaps. A message of another node counts as handled when the receiver is asked for the next one,
+/// The call skips gaps. A message of another node counts as handled when the receiver is asked for the next one,
 /// or at `mainspring_receiver_handled`. With the setting stage=true, only the latter counts.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_receiver_recv(

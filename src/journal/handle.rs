@@ -18,7 +18,7 @@ use crate::sync::{block_on, block_on_timeout};
 /// A journal that records its inputs, on a thread of its own. [The manual](super) has an example.
 ///
 /// Threads can share it. It ends when all its inputs have closed, at [`close`](Self::close), or at an error of the disk
-/// or of its stream. Dropping it closes it; only `close` returns the error.
+/// or of its NATS stream. Dropping it closes it; only `close` returns the error.
 ///
 /// Timers that are left at the end fire in the next run. A failed sync is never tried again. A lack of descriptors does
 /// not end the journal: its segment grows meanwhile.
@@ -192,7 +192,7 @@ impl<T> Journal<T> {
     /// Stores a snapshot: the program's state after it has applied all entries up to `seq`.
     ///
     /// [`latest_snapshot`](super::latest_snapshot) returns it. The call also works after the journal has ended. In a
-    /// stream, a save with the number and the bytes of the newest snapshot stores nothing.
+    /// NATS stream, a save with the number and the bytes of the newest snapshot stores nothing.
     ///
     /// # Blocking
     ///
@@ -242,8 +242,8 @@ impl<T> Journal<T> {
     ///
     /// Nothing is deleted after [`Unsaved`](Error::Unsaved), if `up_to` is above the newest snapshot, or after
     /// [`DamagedSnapshot`](Error::DamagedSnapshot). [`InUse`](Error::InUse) if another writer has opened the journal
-    /// since this one was closed. An error of the disk, or of the journal's stream. If only the purge of the stream has
-    /// failed, the journal goes on, and the next call repeats the purge.
+    /// since this one was closed. An error of the disk, or of the journal's NATS stream. If only the purge of the
+    /// stream has failed, the journal goes on, and the next call repeats the purge.
     pub fn prune(&self, up_to: Seq) -> Result<Seq> {
         self.running.prune(up_to)
     }
@@ -262,7 +262,7 @@ impl<T> Journal<T> {
         unblock(&self.running.folder, move || running.prune(up_to))
     }
 
-    /// Records all that was sent to the inputs before the call, ends the journal, and releases the folder.
+    /// Records all that was sent to the inputs before the call, ends the journal, and releases the directory.
     ///
     /// Returns the number of the last record. Readers get the rest, and then their end. The call can be repeated.
     ///

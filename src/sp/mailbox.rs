@@ -104,7 +104,7 @@ impl<F: Fn() -> Request> Wake for Posting<F> {
     }
 }
 
-/// Tells a socket when to call a pipe or a connector again that could not go on.
+/// Notifies a socket that a pipe or a connector can go on.
 #[derive(Debug)]
 pub struct Watcher {
     mailbox: Arc<Mailbox>,

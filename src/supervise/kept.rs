@@ -33,7 +33,7 @@ use crate::{Event, Notice, Receiver, RecvError, Sender, Seq};
 ///
 /// The receiver's [progress](Receiver::progress) passes a message when it is finished or set aside, also if the
 /// receiver is a [stage](Receiver::stage). A wait for a message that was set aside fails, the receivers
-/// [behind](Receiver::behind) pass over it, and the publisher of a topic gets it back.
+/// [behind](Receiver::behind) skip it, and the publisher of a topic gets it back.
 /// If a message that was set aside is a job of a topic's pool, the publisher may first repeat it at another worker.
 ///
 /// One child gets its messages in order. An overdue life keeps its one message and gets no further one, and the next

@@ -10,7 +10,7 @@ use crate::sync::block_on;
 /// A future for a [`Spawner`].
 pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Runs tasks, and tells the time.
+/// Runs tasks, and reads the time.
 ///
 /// [`Threads`] needs no runtime. The feature `tokio` makes `tokio::runtime::Handle` a spawner, and the feature `smol`
 /// adds `Smol`. For another executor, implement [`spawn`](Self::spawn). For virtual time, implement all three methods.

@@ -151,7 +151,7 @@ export class TagStates<T = unknown> extends Source<States<T>> {
     return this.#contract.losses()?.[0] ?? 0;
   }
 
-  /** How often the way to the root was broken. Objects that came and went meanwhile are unknown. */
+  /** How often the path to the root was broken. Objects that came and went meanwhile are unknown. */
   get gaps(): number {
     return this.#contract.losses()?.[1] ?? 0;
   }

@@ -89,8 +89,7 @@ mod tests {
         let text = text(&verdict, Duration::from_secs(2));
         let last_words: Vec<_> = text.lines().filter_map(|line| line.rsplit(' ').next()).collect();
         assert_eq!(last_words[4..9], ["held", "held", "held", "BROKEN", "held"], "{text}");
-        let expected =
-            "\n\nO4 increasing is broken, 1 times. First: desk: told the clock 2 after 3";
+        let expected = "\n\nO4 increasing is broken, 1 times. First: desk: got the clock 2 after 3";
         assert!(text.ends_with(expected), "{text}");
     }
 }

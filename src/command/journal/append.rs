@@ -38,7 +38,7 @@ const LOOK: Duration = Duration::from_millis(200);
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The folder of the journal; it is created if it does not exist
+    /// The directory of the journal; it is created if it does not exist
     #[arg(value_name = "DIR", value_parser = value_parser!(PathBuf))]
     folder: PathBuf,
 
@@ -54,7 +54,7 @@ pub(super) struct Args {
     #[arg(short, long)]
     quiet: bool,
 
-    /// Mirror this stream into the folder, stand by, and read the input only as its writer
+    /// Mirror this NATS stream into the directory, stand by, and read the input only as its writer
     #[arg(long = "stream", value_name = "URL", help_heading = "Stream")]
     url: Option<String>,
 
@@ -78,7 +78,7 @@ Examples:
   mainspring journal append events --stream nats://one,two,three/events < events.log
 
 Exit status: 0 if all lines are on the disk, 1 if not, 2 for wrong usage, and 129, 130 or 143
-after a signal. After an early end, the message tells how many lines are on the disk.";
+after a signal. After an early end, the message says how many lines are on the disk.";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {
     // The file of a secret may be a pipe, and a signal has to end the wait for it.

@@ -21,11 +21,11 @@ use crate::command::values::{number, point_in_time};
 ///
 /// The lines of `append` are printed as they were stored, and so is JSON. With --decode, messages in postcard become
 /// JSON, too. Other messages are printed with escapes such as \x00. Without --follow, it prints all that is on the disk
-/// when it starts. It also reads an archive: a folder with only some segments.
+/// when it starts. It also reads an archive: a directory with only some segments.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The folder of the journal
+    /// The directory of the journal
     #[arg(value_name = "DIR", value_parser = value_parser!(PathBuf))]
     folder: PathBuf,
 

@@ -20,7 +20,7 @@ use crate::command::terminal::{Table, say};
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The folder of the journal
+    /// The directory of the journal
     #[arg(value_name = "DIR", value_parser = value_parser!(PathBuf))]
     folder: PathBuf,
 
@@ -38,8 +38,8 @@ Examples:
   mainspring journal check book
   mainspring journal check book --cut
 
---cut deletes nothing: the files stay in the folder, with .cut-1 behind their names. Damage that a
-snapshot covers goes with all before it. Other damage goes with all behind it, and the next writer
+--cut deletes nothing: the files stay in the directory, with .cut-1 behind their names. Damage that
+a snapshot covers goes with all before it. Other damage goes with all behind it, and the next writer
 uses those numbers again. Without --cut, the command says what a cut would do.
 
 Exit status: 0 if the journal is intact, 1 if it had damage (also with --cut) or cannot be read,
@@ -84,14 +84,14 @@ fn print(report: &Report, moved: &[PathBuf], is_cut: bool) -> io::Result<()> {
     match &report.obstacle {
         // The report is from before the cut.
         _ if is_cut && report.repair.is_some() => {}
-        None => writeln!(out, "a service can start from this folder")?,
+        None => writeln!(out, "a service can start from this directory")?,
         Some(journal::Error::Pruned { .. }) => {
             writeln!(
                 out,
-                "a service cannot start from this folder: no snapshot covers the pruned records"
+                "a service cannot start from this directory: no snapshot covers the pruned records"
             )?;
         }
-        Some(cause) => writeln!(out, "a service cannot start from this folder: {cause}")?,
+        Some(cause) => writeln!(out, "a service cannot start from this directory: {cause}")?,
     }
     let sum = |count: fn(&SegmentReport) -> u64| report.segments.iter().map(count).sum::<u64>();
     let (records, gaps) = (sum(|it| it.records), sum(|it| it.gaps));

@@ -17,11 +17,11 @@ use crate::command::terminal::say;
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The folder of the journal
+    /// The directory of the journal
     #[arg(value_parser = value_parser!(PathBuf))]
     from: PathBuf,
 
-    /// The folder of the copy; it is created if it does not exist
+    /// The directory of the copy; it is created if it does not exist
     #[arg(value_parser = value_parser!(PathBuf))]
     to: PathBuf,
 
@@ -39,7 +39,7 @@ It deletes nothing: `mainspring journal prune` frees the space of a copy, too. I
 pruned records that the copy never got, the older files of the copy get .cut-1 behind their names.
 Delete those when you no longer need them.
 
-Exit status: 0 if the copy is whole, 1 after damage in either folder or another error, and 2 for
+Exit status: 0 if the copy is whole, 1 after damage in either directory or another error, and 2 for
 wrong usage. After an interruption, run it again.";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {

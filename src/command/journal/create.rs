@@ -16,22 +16,22 @@ use crate::command::values::{number, size_within};
 /// Create a stream of NATS JetStream, and upload a closed journal into it, for mirrors and standbys.
 ///
 /// The servers need version 2.15 or later, and `sync_interval: always`. Give --monitor to have that checked, or
-/// --trust-sync. The folder becomes a copy of the stream.
+/// --trust-sync. The directory becomes a copy of the stream.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
     #[arg(help = URL_HELP)]
     url: String,
 
-    /// The folder of the journal; without a journal there, the stream gets an empty one
+    /// The directory of the journal; without a journal there, the NATS stream gets an empty one
     #[arg(value_name = "DIR", value_parser = value_parser!(PathBuf))]
     folder: PathBuf,
 
-    /// How many servers store the stream; three survive the loss of one
+    /// How many servers store the NATS stream; three survive the loss of one
     #[arg(long, value_name = "N", default_value = "3", value_parser = number(1_u8..=5))]
     replicas: u8,
 
-    /// Limit the stream to this size on each server; some accounts demand that [default: no limit]
+    /// Limit the NATS stream to this size on each server; some accounts demand that [default: no limit]
     #[arg(long, value_name = "SIZE", value_parser = size_within(1, 1 << 62))]
     max_bytes: Option<u64>,
 
@@ -75,7 +75,7 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
         Seq::ZERO => {
             say(format_args!("created: {stream}, with an empty journal"));
             say(format_args!(
-                "warning: {:?} has no records, so none was uploaded. If you meant another folder, delete \
+                "warning: {:?} has no records, so none was uploaded. If you meant another directory, delete \
                  this stream with `nats stream rm` before a service writes to it",
                 args.folder
             ));

@@ -71,7 +71,7 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Journal(error) if error.is_damage() => {
-                write!(f, "{error}. `mainspring journal check` tells more")
+                write!(f, "{error}. `mainspring journal check` says more")
             }
             Self::Journal(error @ journal::Error::Pruned { .. }) => {
                 write!(f, "{error}. A new `cat` without --after begins behind them")
@@ -79,7 +79,7 @@ impl fmt::Display for Error {
             Self::Journal(journal::Error::Io { file, source, .. })
                 if matches!(source.kind(), ErrorKind::NotADirectory | ErrorKind::AlreadyExists) =>
             {
-                write!(f, "{file:?} is no folder, and a journal needs one")
+                write!(f, "{file:?} is no directory, and a journal needs one")
             }
             Self::Journal(error @ journal::Error::Stream { reason: StreamRefusal::Login, .. }) => {
                 write!(
@@ -95,12 +95,14 @@ impl fmt::Display for Error {
             }
             Self::MaxBytes(cause) => write!(
                 f,
-                "there is no room ({cause}). --max-bytes has to be above the journal's size, and within the \
-                 room of the account and of the servers. A stream whose upload has begun keeps its limit, so \
+                "there is no free space ({cause}). --max-bytes has to be above the journal's size, and within the \
+                 free space of the account and of the servers. A stream whose upload has started keeps its limit, so \
                  delete it first with `nats stream rm`"
             ),
-            Self::NoSnapshot(None) => f.write_str("the folder has no snapshot"),
-            Self::NoSnapshot(Some(at)) => write!(f, "the folder has no snapshot up to number {at}"),
+            Self::NoSnapshot(None) => f.write_str("the directory has no snapshot"),
+            Self::NoSnapshot(Some(at)) => {
+                write!(f, "the directory has no snapshot up to number {at}")
+            }
             Self::State(error) => error.fmt(f),
             Self::Unhealthy(faults) => write!(f, "the stream is not healthy; faults: {faults}"),
             Self::OtherSchema(found) => {
@@ -133,7 +135,7 @@ impl fmt::Display for Error {
             Self::Damaged(..) => write!(f, "the journal is damaged; {RESTORE}"),
             Self::NotCut(damage) => write!(f, "nothing was changed: {damage}; {RESTORE}"),
             Self::OtherCopy(cause) => {
-                write!(f, "{cause}. Check the order of FROM and TO, or copy into a new folder")
+                write!(f, "{cause}. Check the order of FROM and TO, or copy into a new directory")
             }
             Self::Cut(Repair::Useless, _) => write!(f, "the damage is moved aside, but {RESTORE}"),
             Self::Cut(_, last) => {

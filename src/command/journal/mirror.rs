@@ -10,20 +10,20 @@ use super::stream::{StreamArgs, URL_HELP, wait};
 use crate::command::signal::StopSignals;
 use crate::command::terminal::say;
 
-/// Fill a folder from a stream, and follow it. The command never becomes the writer.
+/// Fill a directory from a NATS stream, and follow it. The command never becomes the writer.
 ///
-/// Programs, `cat`, `check` and `copy` can read the folder meanwhile. It is pruned when the writer prunes.
+/// Programs, `cat`, `check` and `copy` can read the directory meanwhile. It is pruned when the writer prunes.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
     #[arg(help = URL_HELP)]
     url: String,
 
-    /// The folder of the copy; it is created if it does not exist
+    /// The directory of the copy; it is created if it does not exist
     #[arg(value_name = "DIR", value_parser = value_parser!(PathBuf))]
     folder: PathBuf,
 
-    /// End when the folder has all that the stream had at the start
+    /// End when the directory has all that the NATS stream had at the start
     #[arg(long)]
     once: bool,
 

@@ -55,7 +55,7 @@ enum Action {
 
 const AFTER_HELP: &str = "\
 Examples:
-  seq 1000 | mainspring journal append numbers     store lines in the folder `numbers`
+  seq 1000 | mainspring journal append numbers     store lines in the directory `numbers`
   mainspring journal cat numbers --after 990       print the last ten again
   mainspring journal check numbers                 read everything, and report damage
   mainspring journal copy numbers backup           back it up, also beside a writer

@@ -14,11 +14,11 @@ use crate::command::values::number;
 /// Delete the segments and older snapshots that the newest snapshot covers. The writer or mirror has to be stopped.
 ///
 /// It checks that snapshot first. It writes nothing, so it works on a full disk. The last segment stays. In the
-/// copy of a stream, it frees only that folder.
+/// copy of a NATS stream, it frees only that directory.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The folder of the journal
+    /// The directory of the journal
     #[arg(value_name = "DIR", value_parser = value_parser!(PathBuf))]
     folder: PathBuf,
 

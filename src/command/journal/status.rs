@@ -16,14 +16,14 @@ use crate::command::terminal::{Table, printable, say};
 
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Show the writer of a stream, its silence, and the servers. It ends with 1 if one of them has failed.
+/// Show the writer of a NATS stream, its silence, and the servers. It ends with 1 if one of them has failed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
     #[arg(help = URL_HELP)]
     url: String,
 
-    /// Check that the servers with these monitoring addresses have `sync_interval: always`, and show their room
+    /// Check that the servers with these monitoring addresses have `sync_interval: always`, and show their free space
     /// below `max_file_store`. The limit of an account is not shown
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = monitor::address)]
     monitor: Vec<String>,
@@ -106,7 +106,7 @@ fn check_servers(monitors: &[String]) -> (BTreeMap<String, ServerSettings>, Vec<
         }
         if storage.is_full() {
             faults.push(format!(
-                "the server {name:?} is full, with room for {storage}; raise its `max_file_store`, and \
+                "the server {name:?} is full, with {storage} free; raise its `max_file_store`, and \
                  then let the writer prune"
             ));
         }
@@ -129,13 +129,13 @@ impl Report {
         if status.lost > 0 {
             faults.push(format!(
                 "the stream has a hole: its leader has lost messages ({}). Replace no other server's disk; \
-                 give this server an empty one, or restore the stream from the newest folder",
+                 give this server an empty one, or restore the stream from the newest directory",
                 status.lost
             ));
         }
         if let Some(storage) = storage_of(&status).filter(|it| it.is_full()) {
             faults.push(format!(
-                "the stream is full, with room for {storage}; raise its `max_bytes`, and then let the writer prune"
+                "the stream is full, with {storage} free; raise its `max_bytes`, and then let the writer prune"
             ));
         }
         if status.messages_max.is_some_and(|max| status.messages >= max) {
@@ -156,7 +156,7 @@ impl Report {
 
     fn print(&self) -> io::Result<()> {
         let StreamStatus { writer, lease, silence, messages, bytes, servers, .. } = &self.status;
-        let mut table = Table::new(&["server", "role", "state", "syncs", "room"], 0..0);
+        let mut table = Table::new(&["server", "role", "state", "syncs", "free"], 0..0);
         for server in servers {
             let role = if server.is_leader { "leader" } else { "replica" };
             let state = if server.is_current { "current" } else { "offline or behind" };
@@ -178,7 +178,8 @@ impl Report {
         }
         writeln!(out, "silence: {:.1}s", silence.as_secs_f64())?;
         writeln!(out, "messages: {messages}; size: {}", HumanBytes(*bytes))?;
-        storage_of(&self.status).map_or(Ok(()), |it| writeln!(out, "room in the stream: {it}"))
+        storage_of(&self.status)
+            .map_or(Ok(()), |it| writeln!(out, "free space in the stream: {it}"))
     }
 
     fn object(&self) -> Value {

@@ -23,7 +23,7 @@ pub(crate) enum Error {
     Start(StartError),
     /// The node could not use the folder in which the nodes of a user meet.
     #[error(
-        "{0}. Nodes without a secret meet in that folder: name another one with --state-dir, or give \
+        "{0}. Nodes without a secret meet in that directory: name another one with --state-dir, or give \
          --secret-file and --join"
     )]
     StateDir(StartError),

@@ -48,8 +48,8 @@ const AFTER_HELP: &str = r#"Columns:
   a second  the same, in the last second
   behind    messages that the subscriber has not handled, sent or not. A subscriber that stays
             behind blocks the senders of the topic on that node
-  waiting   jobs of a node that no worker of the pool has begun; `oldest` is the age of the first
-  workers   the id or the node of each, and how many jobs it holds, begun or waiting
+  waiting   jobs of a node that no worker of the pool has started; `oldest` is the age of the first
+  workers   the id or the node of each, and how many jobs it holds, started or waiting
   no link   the nodes to which a node has no connection; shown only if there are any
 
 With --json, in one line:

@@ -139,7 +139,7 @@ Input, as recognized by its first 4 KiB:
 Distribution (--by):
   hash         Lines with equal keys go to the same receiver, in every run, as long as --receivers
                stays the same.
-  round-robin  The receivers take turns, over all files. Their line counts differ by at most one.
+  round-robin  Each line goes to the next receiver, over all files. Counts differ by at most one.
   broadcast    Every line goes to every receiver with one sequence number: all outputs are equal.
                With more than one receiver it needs --out or --exec. The slowest limits the speed.
 

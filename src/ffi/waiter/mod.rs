@@ -40,7 +40,7 @@ fn now() -> Instant {
     Instant::now()
 }
 
-/// Ends waits from another thread, and tells an event loop when to call again. Many waits can share one. Any threads.
+/// Ends waits from another thread, and wakes an event loop to call again. Many waits can share one. Any threads.
 pub(super) struct mainspring_waiter(Arc<Shared>);
 
 #[derive(Default)]

@@ -34,7 +34,8 @@ pub struct Builder<M: StateMachine> {
 }
 
 impl<M: StateMachine> Durable<M> {
-    /// Opens the machine in a folder, and returns when it has recovered. A new folder gets the state from `first`.
+    /// Opens the machine in a directory, and returns when it has recovered. A new directory gets the state from
+    /// `first`.
     ///
     /// # Blocking
     ///
@@ -50,7 +51,7 @@ impl<M: StateMachine> Durable<M> {
         Self::builder(folder, first).open()
     }
 
-    /// Returns the settings for the machine in a folder. A new folder gets the state from `first`.
+    /// Returns the settings for the machine in a directory. A new directory gets the state from `first`.
     pub fn builder(
         folder: impl AsRef<Path>,
         first: impl FnOnce() -> M + Send + 'static,
@@ -88,7 +89,7 @@ impl<M: StateMachine> Builder<M> {
         self
     }
 
-    /// Sets how long a key is kept while the table has room: 24 hours by default, and at least 60 seconds.
+    /// Sets how long a key is kept while the table is not full: 24 hours by default, and at least 60 seconds.
     ///
     /// A key does not age while no writer runs.
     pub fn keep_keys(mut self, time: Duration) -> Self {
@@ -121,8 +122,8 @@ impl<M: StateMachine> Builder<M> {
 
     /// Sets how far back a [`Replay`](super::Replay) can begin: by default 7 days, within 1 GiB of files.
     ///
-    /// The machine prunes after each snapshot, and always keeps the last two, with the records behind them. In a stream
-    /// with a limit, the history has at most half of that.
+    /// The machine prunes after each snapshot, and always keeps the last two, with the records behind them. In a NATS
+    /// stream with a limit, the history has at most half of that.
     pub fn history(mut self, time: Duration, bytes: u64) -> Self {
         self.settings.history = Some(Retention { time, bytes });
         self
@@ -157,7 +158,8 @@ impl<M: StateMachine> Builder<M> {
         self
     }
 
-    /// Keeps the journal in a stream. The process begins as a standby, and takes over when the stream has no writer.
+    /// Keeps the journal in a NATS stream. The process begins as a standby, and takes over when the stream has no
+    /// writer.
     ///
     /// The stream has to [exist](Stream::create). After a lost lease, the process stands by again.
     #[cfg(feature = "jetstream")]
@@ -190,13 +192,14 @@ impl<M: StateMachine> Builder<M> {
     /// Runs a closure at the start of each thread of the machine, for example to pin it to a core.
     ///
     /// `mainspring-journal` records and applies, and `mainspring-durable` recovers and makes the snapshots. With a
-    /// stream, the closure also replaces that of the `Stream`.
+    /// NATS stream, the closure also replaces that of the `Stream`.
     pub fn on_thread_start(mut self, start: impl Fn() + Send + Sync + 'static) -> Self {
         self.thread_start = Some(Arc::new(start));
         self
     }
 
-    /// Opens the machine, and returns when it has recovered. With a stream, it returns as a standby that has caught up.
+    /// Opens the machine, and returns when it has recovered. With a NATS stream, it returns as a standby that has
+    /// caught up.
     ///
     /// # Blocking
     ///
@@ -205,8 +208,8 @@ impl<M: StateMachine> Builder<M> {
     /// # Errors
     ///
     /// - [`Differs`](super::Error::Differs) or [`Panicked`](super::Error::Panicked) if the replay fails.
-    /// - [`BareJournal`](super::Error::BareJournal) or [`OtherMachine`](super::Error::OtherMachine) for the folder of
-    ///   another program, and [`Snapshot`](super::Error::Snapshot) if the state's type does not fit.
+    /// - [`BareJournal`](super::Error::BareJournal) or [`OtherMachine`](super::Error::OtherMachine) for the directory
+    ///   of another program, and [`Snapshot`](super::Error::Snapshot) if the state's type does not fit.
     /// - [`Program`](super::Error::Program) if a function or a setting of the program is at fault.
     /// - Those of [`Journal::open`](crate::journal::Journal::open), such as `InUse` or `OtherType`.
     pub fn open(self) -> Result<Durable<M>> {

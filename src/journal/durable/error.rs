@@ -32,7 +32,7 @@ pub enum Refusal {
     /// The machine has stopped taking calls.
     #[error("the machine has stopped taking calls")]
     Closed,
-    /// This process is not the writer of its stream.
+    /// This process is not the writer of its NATS stream.
     #[error("{}", Error::Standby)]
     Standby,
     /// The input cannot be encoded, or is too large.
@@ -55,13 +55,13 @@ pub enum Refusal {
 pub enum Error {
     /// The journal has failed.
     Journal(JournalError),
-    /// The folder has a journal that no state machine has written.
+    /// The directory has a journal that no state machine has written.
     BareJournal,
-    /// The folder has the state or the records of a machine that the program does not know.
+    /// The directory has the state or the records of a machine that the program does not know.
     OtherMachine {
         /// The schema of the program's machine.
         expected: String,
-        /// The schema in the folder.
+        /// The schema in the directory.
         found: String,
     },
     /// A replay of these records gives other outputs or events than their first run.
@@ -99,7 +99,7 @@ pub enum Error {
         /// The number of the last event.
         last: u64,
     },
-    /// This process is not the writer of its stream.
+    /// This process is not the writer of its NATS stream.
     Standby,
     /// The machine has closed.
     Closed,
@@ -164,13 +164,13 @@ impl fmt::Display for Error {
                  undo that, or choose a new schema, and name the old machine in `previous`"
             ),
             Self::Journal(JournalError::Mirrored { folder }) => {
-                write!(f, "{folder:?} is the copy of a stream, which the builder's `stream` has to name")
+                write!(f, "{folder:?} is the copy of a NATS stream, which the builder's `stream` has to name")
             }
             Self::Journal(error) => error.fmt(f),
-            Self::BareJournal => f.write_str("the folder has a bare journal, and no state machine"),
+            Self::BareJournal => f.write_str("the directory has a bare journal, and no state machine"),
             Self::OtherMachine { expected, found } => write!(
                 f,
-                "the folder has the machine {found:?}, not {expected:?}; \
+                "the directory has the machine {found:?}, not {expected:?}; \
                  if that is an earlier version, name it in `previous`, and use it for a `Replay` of its records; \
                  if it is a later one, upgrade this program"
             ),

@@ -240,7 +240,7 @@ impl<M: StateMachine> Durable<M> {
         self.0.hub.board.stats()
     }
 
-    /// Returns whether this process takes calls. Without a stream, it is always the [`Writer`](Role::Writer).
+    /// Returns whether this process takes calls. Without a NATS stream, it is always the [`Writer`](Role::Writer).
     ///
     /// A [`Standby`](Role::Standby) takes over when the writer ends. A [`Mirror`](Role::Mirror) does not: it is
     /// catching up after a lost lease, or its replay has differed.
@@ -333,7 +333,7 @@ impl<M: StateMachine> Durable<M> {
         self.0.hub.board.clone().ended()
     }
 
-    /// Applies and answers the submitted calls, saves a snapshot, and releases the folder. Returns the last number.
+    /// Applies and answers the submitted calls, saves a snapshot, and releases the directory. Returns the last number.
     ///
     /// The machine closes for all handles. The call can be repeated.
     ///

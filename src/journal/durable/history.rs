@@ -181,6 +181,6 @@ fn lack_of_snapshot(folder: &Folder) -> Result<Error> {
     Ok(match folder.snapshots()?.first() {
         _ if !cursor.schema().name.starts_with(SCHEMA_PREFIX) => Error::BareJournal,
         Some(&first) => JournalError::Pruned { first }.into(),
-        None => Error::Snapshot { seq: Seq::ZERO, cause: "the folder has no snapshot".into() },
+        None => Error::Snapshot { seq: Seq::ZERO, cause: "the directory has no snapshot".into() },
     })
 }

@@ -111,7 +111,7 @@ impl<M: StateMachine> Keeper<M> {
                 Err(error) if error.is_lost_lease() => error,
                 Err(error) => return Err(error),
             };
-            log!(WARN, cause = error; "the machine follows its stream again");
+            log!(WARN, cause = error; "the machine follows its NATS stream again");
             board.events.lock().is_current = false;
             board.set_store(None);
             board.set_role(crate::journal::stats::Role::Mirror);
@@ -191,7 +191,7 @@ impl<M: StateMachine> Keeper<M> {
         }
         match &self.first {
             Some(First::Snapshot(bytes)) => Ok(bytes),
-            _ => Err(Error::of_program("the folder has lost its first state")),
+            _ => Err(Error::of_program("the directory has lost its first state")),
         }
     }
 

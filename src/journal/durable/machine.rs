@@ -50,7 +50,7 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
         let _ = (missed, cx);
     }
 
-    /// Names the version before this one, whose folders this version opens.
+    /// Names the version before this one, whose directories this version opens.
     fn previous() -> Option<Previous<Self>> {
         None
     }

@@ -14,7 +14,7 @@ use crate::Seq;
 use crate::journal::entry::Record;
 use crate::journal::files::Folder;
 
-/// A copy of a machine that applies the records of a folder one by one. It takes no lock, and changes nothing.
+/// A copy of a machine that applies the records of a directory one by one. It takes no lock, and changes nothing.
 ///
 /// It follows across restarts of the writer, and compares the digests as a restart does. A difference shows at the
 /// next block, so the steps of one block have been returned by then.

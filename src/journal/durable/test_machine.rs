@@ -51,7 +51,7 @@ impl<M: StateMachine> TestMachine<M> {
         self.record(Record::Message(input)).expect("an input has an output")
     }
 
-    /// Tells the machine that a further input has lost so many messages. 0 stands for an unknown count.
+    /// Notifies the machine that a further input has lost so many messages. 0 stands for an unknown count.
     pub fn gap(&mut self, missed: u64) {
         self.record(Record::Gap(missed));
     }

@@ -25,7 +25,7 @@ pub enum Error {
     Io {
         /// What was tried, such as `sync`.
         action: &'static str,
-        /// The file or the folder.
+        /// The file or the directory.
         file: PathBuf,
         /// The error of the system.
         source: Arc<io::Error>,
@@ -34,18 +34,18 @@ pub enum Error {
     ///
     /// At that limit, the system also sends `SIGXFSZ`, which ends a process that does not ignore it.
     Full {
-        /// The file or the folder that needed the space.
+        /// The file or the directory that needed the space.
         file: PathBuf,
     },
-    /// Another writer has the journal open, in this process or in another one. With a stream, that can be a standby
-    /// that has taken over since the close.
+    /// Another writer has the journal open, in this process or in another one. With a NATS stream, that can be a
+    /// standby that has taken over since the close.
     InUse {
-        /// The journal's folder.
+        /// The journal's directory.
         folder: PathBuf,
     },
-    /// The folder does not exist, or has no segment.
+    /// The directory does not exist, or has no segment.
     NoJournal {
-        /// The folder.
+        /// The directory.
         folder: PathBuf,
     },
     /// Bytes that were synced have changed, or are gone. Nothing was changed; [`cut`](super::cut) moves them aside.
@@ -158,10 +158,10 @@ pub enum Error {
         /// The segment.
         file: PathBuf,
     },
-    /// The journal no longer has the records that a reader or a copy has got: it was restored, or cut. Or a folder and
-    /// its stream contradict each other.
+    /// The journal no longer has the records that a reader or a copy has got: it was restored, or cut. Or a directory
+    /// and its NATS stream contradict each other.
     Diverged {
-        /// The segment in which that shows, or the folder's file `stream`.
+        /// The segment in which that shows, or the directory's file `stream`.
         file: PathBuf,
     },
     /// The type of the messages would read the stored records of its schema as other values, or lacks a variant of one.
@@ -185,23 +185,23 @@ pub enum Error {
         /// The number.
         seq: Seq,
     },
-    /// A standby has taken over the stream. This writer stores nothing more.
+    /// A standby has taken over the NATS stream. This writer stores nothing more.
     Fenced,
-    /// The servers of the stream have not answered for the whole patience. The last block may be stored or not.
+    /// The servers of the NATS stream have not answered for the whole patience. The last block may be stored or not.
     Unreachable {
-        /// The stream's URL, without user and password.
+        /// The NATS stream's URL, without user and password.
         stream: Arc<str>,
         /// Why the last attempt has failed, and what to check.
         cause: String,
     },
-    /// The folder is a copy of a stream, so only a mirror or the stream's writer may change its records.
+    /// The directory is a copy of a NATS stream, so only a mirror or the stream's writer may change its records.
     Mirrored {
-        /// The folder.
+        /// The directory.
         folder: PathBuf,
     },
-    /// The stream cannot be used.
+    /// The NATS stream cannot be used.
     Stream {
-        /// The stream's URL, without user and password. It is empty if the URL is wrong.
+        /// The NATS stream's URL, without user and password. It is empty if the URL is wrong.
         stream: Arc<str>,
         /// The cause.
         reason: StreamRefusal,
@@ -234,7 +234,7 @@ impl Error {
         matches!(Errno::from_io_error(source), Some(Errno::MFILE | Errno::NFILE))
     }
 
-    /// Returns whether files of the journal are spoilt or gone. [`check`](super::check) tells what helps.
+    /// Returns whether files of the journal are spoilt or gone. [`check`](super::check) says what helps.
     pub fn is_damage(&self) -> bool {
         matches!(
             self,
@@ -318,9 +318,9 @@ impl fmt::Display for Error {
             }
             Self::Diverged { file } if file.extension().is_none() => write!(
                 f,
-                "the folder {:?} and its stream have diverged: one of them has lost records, or has \
-                 other ones. Delete the folder if the stream is right. Otherwise stop all processes, \
-                 and create a new stream from the folder that you choose",
+                "the directory {:?} and its NATS stream have diverged: one of them has lost records, or has \
+                 other ones. Delete the directory if the stream is right. Otherwise stop all processes, \
+                 and create a new stream from the directory that you choose",
                 file.parent().unwrap_or(file)
             ),
             Self::Diverged { file } => write!(
@@ -353,7 +353,7 @@ impl fmt::Display for Error {
             }
             Self::Mirrored { folder } => write!(
                 f,
-                "{folder:?} is a copy of a stream, and changes only through that: let the stream's \
+                "{folder:?} is a copy of a NATS stream, and changes only through that: let the stream's \
                  writer append, and replace a damaged copy with a new mirror"
             ),
             Self::NoWriter => f.write_str(
@@ -361,7 +361,7 @@ impl fmt::Display for Error {
                  other reader may be in another process",
             ),
             Self::Stream { stream, reason } if stream.is_empty() => {
-                write!(f, "cannot use the stream: {reason}")
+                write!(f, "cannot use the NATS stream: {reason}")
             }
             Self::Stream { stream, reason } => {
                 write!(f, "cannot use the stream {stream}: {reason}")

@@ -11,7 +11,7 @@ pub enum StreamRefusal {
     Url(&'static str),
     /// The stream does not exist.
     #[error(
-        "it does not exist; check its name, account and domain, or create it from the newest folder with \
+        "it does not exist; check its name, account and domain, or create it from the newest directory with \
          `mainspring journal create`"
     )]
     Missing,
@@ -25,13 +25,13 @@ pub enum StreamRefusal {
     Exists,
     /// The upload that creates the stream has stopped before its end.
     #[error(
-        "its upload is not finished; run `mainspring journal create` again, with the same folder"
+        "its upload is not finished; run `mainspring journal create` again, with the same directory"
     )]
     Unfinished,
     /// Another program has purged the stream, or has written to it.
     #[error(
         "another program has purged it, or has written to it; stop all processes, and create a new stream from \
-         the newest folder"
+         the newest directory"
     )]
     Altered,
     /// The stream, its account or a server has no space. The text is the server's.
@@ -62,21 +62,21 @@ pub enum StreamRefusal {
     /// TLS has failed. The text names the cause and the remedy.
     #[error("TLS has failed: {0}")]
     Tls(String),
-    /// This folder has another journal than the stream.
+    /// This directory has another journal than the stream.
     #[error(
-        "{0:?} has another journal; check the URL and the folder. To go on with that folder's records, create \
-         a stream from it. To follow this stream, choose another folder"
+        "{0:?} has another journal; check the URL and the directory. To go on with that directory's records, create \
+         a stream from it. To follow this stream, choose another directory"
     )]
     ForeignFolder(PathBuf),
-    /// The stream was created with an empty journal, and this folder has the records of another one.
+    /// The stream was created with an empty journal, and this directory has the records of another one.
     #[error(
-        "it was created with an empty journal, and so lacks the records of {0:?}. Keep that folder. If it and \
+        "it was created with an empty journal, and so lacks the records of {0:?}. Keep that directory. If it and \
          the URL are the right ones, run `mainspring journal create` on it, with another name for the stream. \
          Delete this stream only if it has no records of its own"
     )]
     CreatedEmpty(PathBuf),
-    /// This folder was never a copy of the stream, and ends in the part that is pruned. So it cannot be compared.
-    #[error("{0:?} ends before the stream begins; mirror the stream into an empty folder")]
+    /// This directory was never a copy of the stream, and ends in the part that is pruned. So it cannot be compared.
+    #[error("{0:?} ends before the stream begins; mirror the stream into an empty directory")]
     OldFolder(PathBuf),
     /// A message has this version of the format, which this release does not know.
     #[error("a message has version {0} of the format; upgrade this program")]

@@ -97,7 +97,7 @@ pub(in crate::journal) type Lock = Box<dyn Send + Sync>;
 /// What a program runs at the start of each thread of a journal.
 pub(in crate::journal) type ThreadStart = Arc<dyn Fn() + Send + Sync>;
 
-/// A journal's folder on some disk.
+/// A journal's directory on some disk.
 #[derive(Clone)]
 pub struct Folder {
     path: Arc<Path>,
@@ -109,7 +109,7 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// Names a folder of a simulated disk. `path` appears in errors.
+    /// Names a directory of a simulated disk. `path` appears in errors.
     pub fn new(path: impl AsRef<Path>, disk: impl Disk + 'static) -> Self {
         Self {
             path: path.as_ref().into(),
@@ -172,7 +172,7 @@ impl Folder {
     }
 
     pub(super) fn make(&self) -> Result {
-        self.disk.make_folder().map_err(self.failed("create the folder"))
+        self.disk.make_folder().map_err(self.failed("create the directory"))
     }
 
     pub(super) fn sync_parents(&self) -> Result {

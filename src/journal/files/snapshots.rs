@@ -38,7 +38,7 @@ pub fn snapshot_at(folder: impl AsRef<Path>, seq: Seq) -> Result<Option<(Seq, Ve
 ///
 /// The call deletes what [`Journal::prune`](super::super::Journal::prune) does, by default up to the newest snapshot,
 /// and the files whose creation was not finished. It writes nothing, so it works on a full disk. In the copy of a
-/// stream, it frees only that folder.
+/// NATS stream, it frees only that directory.
 ///
 /// # Errors
 ///

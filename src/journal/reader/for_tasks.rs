@@ -258,12 +258,12 @@ impl<T: Send + 'static> AsyncReader<T> {
         received.await.ok().map(|(_, entry)| entry)
     }
 
-    /// Returns the number of the last entry that was returned, or the number after which the reader has begun.
+    /// Returns the number of the last entry that was returned, or the number after which the reader has started.
     pub fn position(&self) -> Seq {
         self.position
     }
 
-    /// Returns a handle that tells which entries are applied, under the journal's numbers.
+    /// Returns a handle that says which entries are applied, under the journal's numbers.
     ///
     /// A handler passes the number of its message to [`wait_handled_async`](Progress::wait_handled_async). That fails
     /// if the journal has refused the message, or if the journal or this reader has ended before it. After such an end,

@@ -80,8 +80,8 @@ impl<T: 'static> Reader<T> {
     /// [`try_recv`](Self::try_recv) reads on to the last whole block. If a restore or a repair takes away what the
     /// reader has returned, the reader fails: open it again after the snapshot.
     ///
-    /// The folder can be an *archive*, which has only some segments. It is read whole, also from a read-only disk.
-    /// If the folder is moved, the reader keeps to the path.
+    /// The directory can be an *archive*, which has only some segments. It is read whole, also from a read-only disk.
+    /// If the directory is moved, the reader keeps to the path.
     ///
     /// # Errors
     ///
@@ -166,8 +166,9 @@ impl<T: 'static> Reader<T> {
     ///
     /// A [tick](Self::recv_by) or a [close](super::Journal::close) lifts the hold until it is recorded, with all that
     /// was sent before it. That also holds for the ticks of other readers, so let those call [`recv`](Self::recv).
-    /// `save`, `prune` and the lease of a stream never wait for the hold. The close of the engine does not lift it, and
-    /// neither does the drop of all senders: the journal then ends when the reader has let it take their messages.
+    /// `save`, `prune` and the lease of a NATS stream never wait for the hold. The close of the engine does not lift
+    /// it, and neither does the drop of all senders: the journal then ends when the reader has let it take their
+    /// messages.
     ///
     /// A [skipping member](crate::Group::subscribe_skipping) or a skipping topic does not make its senders wait. As an
     /// input, it loses messages during the hold, and the journal records [gaps](Record::Gap).
@@ -235,7 +236,7 @@ impl<T: 'static> Reader<T> {
     /// [`OtherSchema`](Error::OtherSchema) or [`OtherType`](Error::OtherType), and [`Pruned`](Error::Pruned) if the
     /// reader has fallen that far behind.
     /// [`Diverged`](Error::Diverged) or [`Ahead`](Error::Ahead) if a restore or a cut has taken away what it has read,
-    /// and [`NoJournal`](Error::NoJournal) if the folder is gone.
+    /// and [`NoJournal`](Error::NoJournal) if the directory is gone.
     #[inline]
     pub fn recv(&mut self) -> Result<Option<Entry<T>>> {
         self.recv_by(None)
@@ -290,7 +291,7 @@ impl<T: 'static> Reader<T> {
         if self.begin_call() || self.look_thoroughly()? { self.next() } else { Ok(None) }
     }
 
-    /// Returns the number of the last entry that was returned, or the number after which the reader has begun.
+    /// Returns the number of the last entry that was returned, or the number after which the reader has started.
     pub fn position(&self) -> Seq {
         self.cursor.returned()
     }
@@ -440,7 +441,7 @@ impl<T: 'static> Reader<T> {
 impl Reader<Vec<u8>> {
     /// [Opens](Self::open) a journal of any schema. Its messages are returned as they are stored, without decoding.
     ///
-    /// [`schema`](Self::schema) tells what they are.
+    /// [`schema`](Self::schema) says what they are.
     ///
     /// # Errors
     ///

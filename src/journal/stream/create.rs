@@ -20,9 +20,9 @@ use crate::journal::files::mirrored::{Bookmark, Replica, Tip, random};
 impl Stream {
     /// Creates the stream on so many servers, and uploads a closed journal. Returns the number of its last record.
     ///
-    /// Without a journal in the folder, the stream gets an empty one. From then on, the folder is a copy of the stream.
-    /// Three replicas survive the loss of one server. Call it once, and not at each start of a service: a stream that
-    /// was lost would return with an old or empty journal.
+    /// Without a journal in the directory, the stream gets an empty one. From then on, the directory is a copy of the
+    /// stream. Three replicas survive the loss of one server. Call it once, and not at each start of a service: a
+    /// stream that was lost would return with an old or empty journal.
     ///
     /// By its own default, a server acknowledges a message before it syncs that. So the call needs
     /// [`monitors`](Self::monitors), by which it checks the servers, or [`trust_sync`](Self::trust_sync).
@@ -35,13 +35,13 @@ impl Stream {
     ///
     /// - [`Stream`](Error::Stream), with [`StreamRefusal::Exists`] if the name is taken, and
     ///   [`StreamRefusal::Unsynced`] unless the servers are known to sync.
-    /// - [`InUse`](Error::InUse) while a writer or a mirror has the folder; any damage in it; an error of the disk.
+    /// - [`InUse`](Error::InUse) while a writer or a mirror has the directory; any damage in it; an error of the disk.
     /// - [`Unreachable`](Error::Unreachable). After that, or after a crash, a second call finishes the upload.
     pub fn create(&self, folder: impl AsRef<Path>, replicas: u8) -> Result<Seq> {
         self.create_with_progress(folder, replicas, |_, _| {})
     }
 
-    /// [Creates](Self::create) the stream, and tells `progress` how many bytes of about how many are done.
+    /// [Creates](Self::create) the stream, and reports to `progress` how many bytes of about how many are done.
     ///
     /// It counts twice from zero: for the check, and for the upload.
     ///

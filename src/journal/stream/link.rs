@@ -202,7 +202,7 @@ impl Failures {
         stream.unreachable(if self.connected >= self.count.min(stream.servers().addresses() + 1) {
             format!(
                 "{cause}, although each host of the URL takes connections. The servers are full, or too few of \
-                 them reach each other; `mainspring journal status --monitor` tells which are full"
+                 them reach each other; `mainspring journal status --monitor` says which are full"
             )
         } else {
             format!("{cause}; check the URL, and that a majority of its servers runs")

@@ -28,9 +28,9 @@ use crate::sync::block_on;
 
 const NAME_BYTES_MAX: usize = 255;
 
-/// Fills a folder from a [`Stream`], on a thread of its own. As a *standby*, it can become the stream's writer.
+/// Fills a directory from a [`Stream`], on a thread of its own. As a *standby*, it can become the stream's writer.
 ///
-/// [The manual](crate::manual::standby) has a whole program. A mirror holds the folder's lock, and prunes when the
+/// [The manual](crate::manual::standby) has a whole program. A mirror holds the directory's lock, and prunes when the
 /// writer does. Threads can share it, but the child of a fork cannot use it. Dropping it closes it.
 pub struct Mirror {
     folder: Folder,
@@ -43,9 +43,9 @@ pub struct Mirror {
 }
 
 impl Mirror {
-    /// Starts a mirror, and returns when its folder has all that the stream had at the call.
+    /// Starts a mirror, and returns when its directory has all that the stream had at the call.
     ///
-    /// The folder may be new, an earlier copy of the stream, or a backup whose end the stream has not pruned yet.
+    /// The directory may be new, an earlier copy of the stream, or a backup whose end the stream has not pruned yet.
     ///
     /// # Blocking
     ///
@@ -54,7 +54,7 @@ impl Mirror {
     /// # Errors
     ///
     /// - [`Stream`](Error::Stream) with its reason, and [`Unreachable`](Error::Unreachable) after the patience.
-    /// - [`Diverged`](Error::Diverged) if the folder contradicts the stream. It stays as it is then.
+    /// - [`Diverged`](Error::Diverged) if the directory contradicts the stream. It stays as it is then.
     /// - [`InUse`](Error::InUse), damage, or an error of the disk.
     pub fn open(folder: impl AsRef<Path>, stream: &Stream) -> Result<Self> {
         let mirror = Self::start(folder, stream)?;
@@ -70,7 +70,7 @@ impl Mirror {
         Folder::at(folder.as_ref())?.mirror(stream)
     }
 
-    /// Waits in a task until the folder has all that the stream had at the start. Returns the last record's number.
+    /// Waits in a task until the directory has all that the stream had at the start. Returns the last record's number.
     ///
     /// # Cancel safety
     ///
@@ -174,7 +174,7 @@ impl Mirror {
         }
     }
 
-    /// Waits for the claim, and opens the folder for writing. The journal stores each change in the stream first.
+    /// Waits for the claim, and opens the directory for writing. The journal stores each change in the stream first.
     ///
     /// A mirror that does not [stand by](Self::stand_by) yet does so now, under its [default name](Self::default_name).
     /// Dropping the builder releases the claim, as closing the journal does.
@@ -210,7 +210,7 @@ impl Mirror {
         })
     }
 
-    /// Ends the mirror, and releases its folder and any claim. Returns the number of the last record.
+    /// Ends the mirror, and releases its directory and any claim. Returns the number of the last record.
     ///
     /// Readers get the rest, and then their end. A second call returns the same.
     ///

@@ -8,7 +8,7 @@ use ureq::Agent;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the monitoring address of a server tells. A client's connection does not show that.
+/// What the monitoring address of a server reports. A client's connection does not show that.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ServerSettings {

@@ -106,7 +106,7 @@ pub trait Servers: Send + Sync {
     /// Reads a clock that cannot be set.
     fn monotonic(&self) -> Duration;
 
-    /// Pauses between two attempts: no event tells that a server is back.
+    /// Pauses between two attempts: no event says that a server is back.
     fn pause(&self, time: Duration);
 }
 

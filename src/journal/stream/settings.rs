@@ -179,8 +179,8 @@ impl Stream {
     /// Has [`create`](Self::create) limit the stream to so many bytes on each server. Some accounts demand that.
     ///
     /// A stream that reaches its limit drops nothing, and ends its writer with [`StreamRefusal::Full`]. `create` fails
-    /// with that, too, if the journal exceeds the limit, or the limit exceeds the servers' room. A stream that exists
-    /// keeps its limit, also if its upload is not finished.
+    /// with that, too, if the journal exceeds the limit, or the limit exceeds the servers' free space. A stream that
+    /// exists keeps its limit, also if its upload is not finished.
     #[must_use]
     pub fn max_bytes(mut self, bytes: u64) -> Self {
         self.cluster.target.bytes_max = Some(bytes);

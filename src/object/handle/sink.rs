@@ -54,7 +54,7 @@ pub struct ObjectStateSink {
     pub(in crate::object) leased: Leased,
 }
 
-/// Tells an exposer to begin. An [`ObjectStateSink`] yields it once.
+/// Notifies an exposer that it can start. An [`ObjectStateSink`] yields it once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ObjectStateSinkParams {}

@@ -155,7 +155,8 @@ impl Freshness {
 pub enum StaleReason {
     /// The exposer has ended, and no other one has sent a state yet.
     ExposerLost,
-    /// This node cannot reach the home of the cluster, or the home changes. In a tree: the way to the root is broken.
+    /// This node cannot reach the home of the cluster, or the home changes. In a tree: a connection between here and
+    /// the root is broken.
     HomeLost,
     /// The cluster has a quorum, and this node or its home cannot reach a majority of the voters.
     NoQuorum,

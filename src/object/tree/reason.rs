@@ -8,7 +8,7 @@ use crate::object::link::wire::Violation;
 #[repr(u16)]
 pub enum CloseReason {
     /// The listener or the connector was dropped, or its exchange has ended.
-    #[error("the other side is going away")]
+    #[error("the peer is shutting down")]
     GoingAway = 1001,
     /// A message is not of this protocol.
     #[error("a message is not of mainspring's protocol")]

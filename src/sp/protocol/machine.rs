@@ -132,7 +132,7 @@ impl Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ContextId(pub u64);
 
-/// What a socket tells its protocol.
+/// What a socket reports to its protocol.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Event {
@@ -222,7 +222,7 @@ impl Step {
         self.commands.push(command);
     }
 
-    /// Writes a message to the writable pipe whose turn it is. Returns that pipe, if there is one.
+    /// Writes a message to the next writable pipe, round-robin. Returns that pipe, if there is one.
     #[inline]
     pub fn balance(&mut self, message: Message) -> Option<PipeId> {
         let pipe = self.writable.turn()?;

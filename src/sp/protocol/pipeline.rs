@@ -5,7 +5,7 @@ use crate::sp::error::Error;
 
 const PUSH: Kind = Kind::new((0x50, "push"), (0x51, "pull"));
 
-/// Sends each message to one peer, by priority and then in turn. Blocks while no peer can take it.
+/// Sends each message to one peer, by priority and then round-robin. Blocks while no peer can take it.
 ///
 /// ```
 /// # use {mainspring::sp::*, std::time::Duration};
@@ -48,7 +48,7 @@ impl Protocol for Push {
     }
 }
 
-/// Receives from all pushing peers, by priority and then in turn.
+/// Receives from all pushing peers, by priority and then round-robin.
 #[derive(Debug, Default)]
 pub struct Pull;
 

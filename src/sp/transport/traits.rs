@@ -65,7 +65,7 @@ pub trait Transport: Send + Sync + 'static {
     fn bind(&self, address: &str, setup: Setup<'_>) -> io::Result<Box<dyn Connector>>;
 }
 
-/// What a transport is told about a new endpoint.
+/// What a transport learns about a new endpoint.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Setup<'a> {
@@ -114,7 +114,7 @@ pub trait Pipe: Send {
     /// Writes queued frames. Returns whether all are written.
     fn flush(&mut self) -> Result<bool, Fault>;
 
-    /// Writes queued frames, and then tells the peer that no more will come. Returns whether that is done.
+    /// Writes queued frames, and then notifies the peer that no more will come. Returns whether that is done.
     fn finish(&mut self) -> Result<bool, Fault>;
 
     /// Returns the peer's address, for statistics.
@@ -138,7 +138,7 @@ pub trait Pipe: Send {
         Bytes::new()
     }
 
-    /// Tells the peer why the pipe ends, if the transport can. The socket drops the pipe next.
+    /// Sends the peer the reason why the pipe ends, if the transport can. The socket drops the pipe next.
     fn refuse(&mut self, _fault: Fault) {}
 }
 

@@ -22,7 +22,7 @@ pub trait Codec: Send {
     /// Appends a message.
     fn encode(&mut self, message: &Message, output: &mut Output);
 
-    /// Returns how many bytes of an incomplete message the codec has taken from the input, if it has begun one.
+    /// Returns how many bytes of an incomplete message the codec has taken from the input, if it has started one.
     fn held(&self) -> Option<usize> {
         None
     }
@@ -30,7 +30,7 @@ pub trait Codec: Send {
     /// Returns the first bytes of the message that `decode` has found too large, as far as they have arrived.
     fn head(&self, input: &Input) -> Bytes;
 
-    /// Appends the reason why the connection ends, unless it has done so before. Returns whether the peer is told one.
+    /// Appends the reason why the connection ends, unless it has done so before. Returns whether the peer is sent one.
     fn refuse(&mut self, _fault: Fault, _output: &mut Output) -> bool {
         false
     }

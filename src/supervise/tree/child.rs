@@ -124,7 +124,7 @@ impl Child {
 
     /// Describes a thread. Each life calls `work` on a new thread.
     ///
-    /// The child is ready when the thread has begun, which has 30 seconds.
+    /// The child is ready when the thread has started, which has 30 seconds.
     pub fn thread<O: Outcome>(
         name: impl Into<Arc<str>>,
         work: impl Fn(Context) -> O + Send + Sync + 'static,

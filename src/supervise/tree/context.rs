@@ -103,7 +103,7 @@ impl EndHook for Facts {
 }
 
 impl Context {
-    /// Tells the supervisor that the next child may start: see [`Child::ready_within`](super::Child::ready_within).
+    /// Notifies the supervisor that the next child may start: see [`Child::ready_within`](super::Child::ready_within).
     ///
     /// Further calls do nothing.
     pub fn ready(&self) {

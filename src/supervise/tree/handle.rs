@@ -17,7 +17,7 @@ use crate::supervise::wait::Completion;
 /// A supervisor that has started. Clones name the same supervisor.
 ///
 /// Dropping the last handle of a root supervisor stops the tree in order, in the background. A command takes effect
-/// when it is called, and its [`Completion`] tells the result.
+/// when it is called, and its [`Completion`] yields the result.
 ///
 /// If a supervisor is killed or its task is dropped, its children end all at once, with
 /// [`Linked`](crate::supervise::Reason::Linked). The supervisor's report comes after theirs.

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use crate::sync::{Awaitable, Sleep};
 
-/// The result of an operation that has begun. A task awaits it, and a thread calls [`wait`](Self::wait).
+/// The result of an operation that has started. A task awaits it, and a thread calls [`wait`](Self::wait).
 ///
 /// # Cancel safety
 ///

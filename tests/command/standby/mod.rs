@@ -82,7 +82,7 @@ fn lines_go_into_a_stream_from_writer_to_standby_and_out_again() {
     assert!(site.run("mirror URL b --once", "", 1).contains("it does not exist"));
     site.run("create URL a --replicas 1", "", 0);
     for words in ["append a", "check a --cut"] {
-        assert!(site.run(words, "", 1).contains("is a copy of a stream"));
+        assert!(site.run(words, "", 1).contains("is a copy of a NATS stream"));
     }
 
     let mut writer = site.start_until("append a --stream URL --name first --lease 60", "writing");

@@ -105,7 +105,7 @@ fn status_shows_the_room_below_the_limit_of_a_stream() {
     assert_says(&site.run("create URL-2 b --replicas 1 --max-bytes 10", "", 1), "keeps its limit");
     assert_says(
         &site.run("create URL a --replicas 1 --max-bytes 999999G", "", 1),
-        "within the room",
+        "within the free space",
     );
     site.run("create URL a --replicas 1 --max-bytes 20K", "", 0);
     let report: Value = serde_json::from_str(&site.run("status URL --json", "", 0)).unwrap();
@@ -168,7 +168,10 @@ fn a_folder_with_records_is_told_that_the_stream_was_created_empty() {
     for words in ["append orders --stream URL", "mirror URL orders --once"] {
         let said = site.run(words, "", 1);
         assert_says(&said, "it was created with an empty journal");
-        assert!(said.contains("Keep that folder") && !said.contains("empty folder"), "{said}");
+        assert!(
+            said.contains("Keep that directory") && !said.contains("empty directory"),
+            "{said}"
+        );
     }
     assert!(!site.run("create URL-2 orders --replicas 1", "", 0).contains("empty"));
     site.run("mirror URL-2 copy --once", "", 0);

@@ -241,7 +241,7 @@ fn a_clock_that_is_not_above_earlier_observations_breaks_o4() {
         received.into_iter().for_each(|seq| run.message(run.ann, run.desk, seq));
         run.clock(run.desk, clock);
         let verdict = run.finish(2);
-        let first = format!("desk: told the clock {clock} after 2");
+        let first = format!("desk: got the clock {clock} after 2");
         assert_eq!(broken(&verdict), [(Promise::Increasing, &*first)]);
     }
     let mut run = Run::new();
@@ -249,7 +249,7 @@ fn a_clock_that_is_not_above_earlier_observations_breaks_o4() {
     run.clock(run.feed, 3);
     run.clock(run.feed, 3);
     let verdict = run.finish(1);
-    assert_eq!(broken(&verdict), [(Promise::Increasing, "feed: told the clock 3 after 3")]);
+    assert_eq!(broken(&verdict), [(Promise::Increasing, "feed: got the clock 3 after 3")]);
 }
 
 #[test]
@@ -270,7 +270,7 @@ fn a_message_that_a_clock_has_covered_breaks_o5() {
         run.check.observe(run.desk, [observation]);
         run.message(run.bob, run.desk, 2);
         let verdict = run.finish(2);
-        let first = "desk: 2 after it was told that it has had all up to 2";
+        let first = "desk: 2 after the clock 2";
         assert_eq!(broken(&verdict), [(Promise::ClockSafety, first)]);
     }
 }

@@ -64,7 +64,7 @@ fn line(sample: &Sample) -> String {
     let blocked = senders.iter().filter(|row| row.blocked_by.is_some());
     let blocked: Vec<_> = blocked.map(|row| row.name).collect();
     if !blocked.is_empty() {
-        line += &format!("; held up: {}", blocked.join(", "));
+        line += &format!("; blocked: {}", blocked.join(", "));
     }
     line
 }
@@ -108,6 +108,6 @@ mod tests {
         let blocked_by = Some("slow".to_owned());
         let eager = SenderRow { name: "eager", blocked_by, ..SenderRow::default() };
         sample.senders = vec![SenderRow { name: "fast", ..SenderRow::default() }, eager];
-        assert!(line(&sample).ends_with(" a pass; lag 64 at slow; held up: eager"));
+        assert!(line(&sample).ends_with(" a pass; lag 64 at slow; blocked: eager"));
     }
 }

@@ -10,7 +10,7 @@ use crate::command::input::error::Error;
 pub(crate) enum By {
     /// Each line to the receiver that its key selects; needs `--key`
     Hash,
-    /// Each line to the next receiver in turn
+    /// Each line to the next receiver, round-robin
     RoundRobin,
     /// Each line to all receivers, with one sequence number
     Broadcast,

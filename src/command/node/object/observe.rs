@@ -26,7 +26,7 @@ use crate::command::values::{number, time};
 /// Print the states of a shared object, from this machine or others.
 ///
 /// It runs until Ctrl-C, and prints the newest state whenever that changes. States that come faster than they are
-/// printed are passed over.
+/// printed are skipped.
 ///
 /// Without --json, a state is left out if it was stale before the command began, as when its exposer had gone.
 ///

@@ -129,7 +129,7 @@ pub(crate) struct Args {
     /// lacks it. With several subscribers, the file is not in the order of the input.
     ///
     /// The file is emptied when the sending begins; a run that gives up earlier appends to it. If the input is a
-    /// pipe and the folder is not writable, the file is emptied at the first undelivered line, or when the run ends.
+    /// pipe and the directory is not writable, the file is emptied at the first undelivered line, or when the run ends.
     /// Do not feed that pipe from the file.
     #[arg(short, long, value_name = "FILE")]
     undelivered: Option<PathBuf>,

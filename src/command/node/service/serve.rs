@@ -42,7 +42,7 @@ pub(crate) struct Args {
     /// The program and its arguments: the rest of the command line. No shell reads them
     ///
     /// A run lasts until its standard output is closed, also by the program's background processes. The program
-    /// writes directly to the server's standard error. If an asker gives up, a run that has begun still finishes.
+    /// writes directly to the server's standard error. If an asker gives up, a run that has started still finishes.
     #[arg(short = 'x', long, value_name = "PROGRAM", required = true)]
     #[arg(num_args = 1.., allow_hyphen_values = true)]
     exec: Vec<OsString>,

@@ -17,17 +17,17 @@ pub(super) use system::SystemDisk;
 /// The name of the writer's lock.
 pub(super) const LOCK: &str = "lock";
 
-/// The folder of a journal, and the system's clock.
+/// The directory of a journal, and the system's clock.
 pub trait Disk: Send + Sync {
-    /// Creates the folder and its parents, as far as they do not exist.
+    /// Creates the directory and its parents, as far as they do not exist.
     fn make_folder(&self) -> io::Result<()>;
 
-    /// Makes the names of the folder and of its parents durable.
+    /// Makes the names of the directory and of its parents durable.
     fn sync_parents(&self) -> io::Result<()>;
 
     /// Takes the writer's lock, until the result is dropped. None if another writer has it.
     ///
-    /// All later calls keep to the folder that was locked, wherever its path leads by then.
+    /// All later calls keep to the directory that was locked, wherever its path leads by then.
     fn lock(&self) -> io::Result<Option<Box<dyn Send + Sync>>>;
 
     /// Takes the lock, which a fork may have shared, for this process alone. False if another process has done that.
@@ -35,7 +35,7 @@ pub trait Disk: Send + Sync {
         Ok(true)
     }
 
-    /// Returns the names in the folder.
+    /// Returns the names in the directory.
     fn list(&self) -> io::Result<Vec<String>>;
 
     /// Returns the name, the size and the time of the last write of each file, as far as they can be found.
@@ -58,7 +58,7 @@ pub trait Disk: Send + Sync {
     /// Removes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
 
-    /// Makes the names in the folder durable.
+    /// Makes the names in the directory durable.
     fn sync_names(&self) -> io::Result<()>;
 
     /// Returns the size beyond which a write to a file would end the process.

@@ -51,7 +51,7 @@ pub struct Copied {
 /// - [`NoJournal`](Error::NoJournal), or damage in the part that is to be copied, also if a snapshot covers it.
 /// - Damage in the copy. After a cut of the copy, the call can be repeated.
 /// - [`InUse`](Error::InUse) while a writer or another call has `to`, and [`Mirrored`](Error::Mirrored) if that is
-///   the copy of a stream.
+///   the copy of a NATS stream.
 /// - [`OtherJournal`](Error::OtherJournal) or [`Diverged`](Error::Diverged) if `to` has records that `from` never had,
 ///   or has lost. Nothing is overwritten.
 /// - [`Pruned`](Error::Pruned) if the copy would lack records that no snapshot covers.
@@ -63,7 +63,8 @@ pub fn copy(
 ) -> Result<Copied> {
     let (from, to) = (from.as_ref(), to.as_ref());
     if from.canonicalize().is_ok_and(|from| to.canonicalize().is_ok_and(|to| from == to)) {
-        let cause = io::Error::new(io::ErrorKind::InvalidInput, "it is the journal's own folder");
+        let cause =
+            io::Error::new(io::ErrorKind::InvalidInput, "it is the journal's own directory");
         return Err(Error::of_call("copy to", to.into(), cause));
     }
     let (source, target) = (Folder::at(from)?, Folder::at(to)?);

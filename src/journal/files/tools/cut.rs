@@ -30,14 +30,14 @@ pub struct Cut {
 /// higher numbers again**. A damaged snapshot or shape is moved alone, and one wrong byte of a segment's header is
 /// corrected.
 ///
-/// The files stay in the folder, with `.cut-1` behind their names. If the disk has no space for a copy of the last
+/// The files stay in the directory, with `.cut-1` behind their names. If the disk has no space for a copy of the last
 /// segment, that keeps its bad bytes, where no reader looks.
 ///
 /// # Errors
 ///
 /// [`InUse`](Error::InUse) while a writer runs, and the errors of the check. The damage itself, and nothing is changed,
 /// if there are snapshots, but the segments begin behind them or none is readable. After an error of the disk, the call
-/// can be repeated. [`Mirrored`](Error::Mirrored) for the copy of a stream.
+/// can be repeated. [`Mirrored`](Error::Mirrored) for the copy of a NATS stream.
 pub fn cut(folder: impl AsRef<Path>, mut progress: impl FnMut(u64, u64)) -> Result<Cut> {
     Folder::at(folder.as_ref())?.cut(&mut progress)
 }

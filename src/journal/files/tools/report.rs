@@ -26,7 +26,7 @@ pub struct Report {
     /// An intact snapshot behind the first damage, and the segment that goes on there. A program can recover from
     /// the snapshot, and keeps its newer records.
     pub covered_by: Option<(Seq, PathBuf)>,
-    /// Why a service cannot start from the folder as it is.
+    /// Why a service cannot start from the directory as it is.
     pub obstacle: Option<Error>,
     /// What a [cut](super::cut()) would achieve. None if there is no damage.
     pub repair: Option<Repair>,
