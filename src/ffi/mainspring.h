@@ -649,7 +649,7 @@ enum mainspring_status mainspring_node_topic(const struct mainspring_node *node,
 /**
  * Opens a topic with settings. The caller owns it. Never blocks. Any threads.
  *
- * The settings have the form "key=value", and count when the node first opens the topic. The keys are schema,
+ * The settings have the form "key=value", and must not differ from those of an open topic. The keys are schema,
  * message_max, capacity, capacity_bytes, and temporary (true or false). A publisher's node also takes require_pool
  * (once for each name), linger_ms, job_timeout_ms, redeliver, slow (wait, skip or remove), patience_ms, retain and
  * retain_bytes.
@@ -871,6 +871,9 @@ enum mainspring_status mainspring_receiver_free(struct mainspring_receiver *rece
  * Sends a copy of the bytes, which stay the caller's. Blocks while the lane is full, and for a topic while there is no
  * subscriber. One thread.
  *
+ * On a node that has just started, the call also waits for the running subscribers, for 3 s after the start at most.
+ * With a timeout of 3 s or less it may miss them: they get a gap then, or the node's leave fails.
+ *
  * A channel stores a message of up to 64 bytes in its lane, and a longer one in the sender's arena of 1 MiB.
  */
 enum mainspring_status mainspring_sender_send(const struct mainspring_sender *sender,
@@ -881,7 +884,7 @@ enum mainspring_status mainspring_sender_send(const struct mainspring_sender *se
 
 /**
  * Sends a copy of the bytes to all subscribers of a topic, and in each pool to the worker that the key selects. The
- * key and the bytes stay the caller's. Blocks while the lane is full, or there is no subscriber. One thread.
+ * key and the bytes stay the caller's. Blocks as `mainspring_sender_send` does. One thread.
  *
  * A key selects the same worker as in the commands, and as a slice of bytes in Rust. A Rust `str` is another key. A
  * worker with the setting id keeps its keys over a restart.
@@ -948,7 +951,7 @@ enum mainspring_status mainspring_sender_free(struct mainspring_sender *sender);
 /**
  * Opens a service. The caller owns it. Never blocks. Any threads.
  *
- * The settings have the form "key=value", and count when the node first opens the service. The keys are schema,
+ * The settings have the form "key=value", and must not differ from those of an open service. The keys are schema,
  * message_max, capacity, capacity_bytes, and temporary (true or false).
  */
 enum mainspring_status mainspring_node_service(const struct mainspring_node *node,

@@ -210,7 +210,7 @@ extern "C" fn mainspring_node_topic(
 
 /// Opens a topic with settings. The caller owns it. Never blocks. Any threads.
 ///
-/// The settings have the form "key=value", and count when the node first opens the topic. The keys are schema,
+/// The settings have the form "key=value", and must not differ from those of an open topic. The keys are schema,
 /// message_max, capacity, capacity_bytes, and temporary (true or false). A publisher's node also takes require_pool
 /// (once for each name), linger_ms, job_timeout_ms, redeliver, slow (wait, skip or remove), patience_ms, retain and
 /// retain_bytes.

@@ -125,7 +125,7 @@ fn answered() -> Failure {
 
 /// Opens a service. The caller owns it. Never blocks. Any threads.
 ///
-/// The settings have the form "key=value", and count when the node first opens the service. The keys are schema,
+/// The settings have the form "key=value", and must not differ from those of an open service. The keys are schema,
 /// message_max, capacity, capacity_bytes, and temporary (true or false).
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_node_service(

@@ -229,6 +229,54 @@ static void a_running_node_reads_its_certificates_again(void) {
     OK(mainspring_engine_free(engine));
 }
 
+/* A subscriber of the new node itself lets an attempt succeed before the node has met any other. */
+static void a_new_publisher_reaches_a_running_subscriber_in_each_form(void) {
+    mainspring_engine *engine;
+    mainspring_node *older, *node;
+    mainspring_topic *in, *out;
+    mainspring_receiver *running, *own;
+    mainspring_sender *publisher;
+    mainspring_waiter *waiter;
+    mainspring_bytes batch = {"news", 4};
+    char join[64] = "join=";
+    void *claim;
+    OK(mainspring_engine_new(&engine));
+    OK(mainspring_waiter_new(&waiter));
+    OK(mainspring_node_start(engine, LIST(LISTEN, "secret=" OLD), &older));
+    OK(mainspring_node_address(older, join + 5, sizeof join - 5, NULL));
+    OK(mainspring_node_topic(older, "news", &in));
+    OK(mainspring_topic_subscribe(in, &running));
+
+    for (int form = 0; form < 7; form++) {
+        OK(mainspring_node_start(engine, LIST(LISTEN, join, "secret=" OLD), &node));
+        OK(mainspring_node_topic(node, "news", &out));
+        OK(mainspring_topic_subscribe(out, &own));
+        OK(mainspring_topic_publisher(out, &publisher));
+        if (form == 0) OK(mainspring_sender_send(publisher, "news", 4, MAINSPRING_FOREVER, NULL));
+        if (form == 1) OK(mainspring_sender_send(publisher, "news", 4, MAINSPRING_FOREVER, waiter));
+        if (form == 2) OK(mainspring_sender_send(publisher, "news", 4, LONG, NULL));
+        if (form == 3) OK(mainspring_sender_send_keyed(publisher, "key", 3, "news", 4, MAINSPRING_FOREVER, NULL));
+        if (form == 4) OK(mainspring_sender_send_keyed(publisher, "key", 3, "news", 4, LONG, NULL));
+        if (form == 5) OK(mainspring_sender_send_batch(publisher, &batch, 1, MAINSPRING_FOREVER, NULL, NULL));
+        if (form == 6) {
+            OK(mainspring_sender_claim(publisher, 4, &claim));
+            memcpy(claim, "news", 4);
+            OK(mainspring_sender_commit(publisher, 4, LONG, NULL));
+        }
+        expect_message(running, "news");
+        OK(mainspring_receiver_handled(running));
+        OK(mainspring_sender_free(publisher));
+        OK(mainspring_receiver_free(own));
+        OK(mainspring_topic_free(out));
+        OK(mainspring_node_free(node));
+    }
+    OK(mainspring_receiver_free(running));
+    OK(mainspring_topic_free(in));
+    OK(mainspring_node_free(older));
+    OK(mainspring_waiter_free(waiter));
+    OK(mainspring_engine_free(engine));
+}
+
 int main(void) {
     ASSERT(strcmp(mainspring_version(), MAINSPRING_VERSION) == 0);
     write_in_place();
@@ -238,5 +286,6 @@ int main(void) {
     a_listener_takes_its_limit_and_its_view_of_clients();
     a_running_node_takes_new_secrets();
     a_running_node_reads_its_certificates_again();
+    a_new_publisher_reaches_a_running_subscriber_in_each_form();
     return 0;
 }

@@ -115,6 +115,10 @@ impl<'a> Wait<'a> {
         self.timeout == Some(Duration::ZERO) && self.waiter.is_none()
     }
 
+    pub(super) fn outlasts(self, time: Duration) -> bool {
+        self.timeout.is_none_or(|timeout| timeout > time)
+    }
+
     /// A cancelled waiter also ends a call that would not have to wait. Otherwise a busy handle would never notice.
     #[inline]
     pub(super) fn check(self) -> Outcome {
