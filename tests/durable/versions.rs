@@ -111,3 +111,83 @@ fn a_later_version_mends_a_state_that_cannot_be_saved() {
     assert_eq!((third.call(2).unwrap(), snapshots(&disk)), ("8".into(), vec![0, 2]));
     third.close().unwrap();
 }
+
+/// Answers each call with its order, and emits that.
+#[derive(Default, Serialize, Deserialize)]
+struct Desk<T>(Option<T>);
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Order {
+    id: u32,
+    limit: Option<u32>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Renamed {
+    id: u32,
+    price: Option<u32>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Aliased {
+    id: u32,
+    #[serde(alias = "limit")]
+    price: Option<u32>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Retired {
+    id: u32,
+    #[serde(default, skip_serializing)]
+    limit: Option<u32>,
+}
+
+macro_rules! desk {
+    ($order:ty, $schema:literal, $previous:expr) => {
+        impl StateMachine for Desk<$order> {
+            const SCHEMA: &str = $schema;
+            type Input = u32;
+            type Output = $order;
+            type Event = $order;
+
+            fn apply(&mut self, _: u32, cx: &mut Context<Self>) -> $order {
+                let order = self.0.clone().unwrap_or_default();
+                cx.emit(order.clone());
+                order
+            }
+
+            fn previous() -> Option<Previous<Self>> {
+                $previous
+            }
+        }
+    };
+}
+
+desk!(Order, "desk/1", None);
+desk!(Renamed, "desk/2", Some(Previous::new(|_: Desk<Order>| Self(None))));
+desk!(Aliased, "desk/2", Some(Previous::new(|_: Desk<Order>| Self(None))));
+desk!(Retired, "desk/2", Some(Previous::new(|_: Desk<Order>| Self(None))));
+
+#[test]
+fn a_later_version_drops_no_field_of_a_kept_output_or_event() {
+    let disk = Simulated::default();
+    let first =
+        disk.folder().durable(|| Desk(Some(Order { id: 7, limit: Some(100) }))).open().unwrap();
+    first.call_once("a", 0).unwrap();
+    first.close().unwrap();
+
+    let renamed = disk.folder().durable(Desk::<Renamed>::default).open().unwrap();
+    assert_fails!(renamed.call_once("a", 0), CallError::Applied);
+    assert_fails!(renamed.events_after(0).recv(), Error::Lost { first: 1, last: 1 });
+    renamed.close().unwrap();
+
+    let aliased = disk.folder().durable(Desk::<Aliased>::default).open().unwrap();
+    let order = Aliased { id: 7, price: Some(100) };
+    assert_eq!(aliased.call_once("a", 0).unwrap(), order);
+    assert_eq!(aliased.events_after(0).recv().unwrap(), Some((1, order)));
+    aliased.close().unwrap();
+
+    let retired = disk.folder().durable(Desk::<Retired>::default).open().unwrap();
+    assert_eq!(retired.call_once("a", 0).unwrap().id, 7);
+    assert_eq!(retired.events_after(0).recv().unwrap().unwrap().1.id, 7);
+}

@@ -49,8 +49,6 @@ pub(super) struct Status {
 #[derive(Default)]
 pub(super) struct Published {
     pub(super) log: EventLog,
-    /// The number of the last event of an earlier version.
-    pub(super) earlier: u64,
     /// Whether the log has the last event of the machine. That of a standby stands still.
     pub(super) is_current: bool,
     pub(super) end: Option<Result>,

@@ -20,8 +20,8 @@ pub struct Events<E> {
     event: PhantomData<fn() -> E>,
 }
 
-/// The bytes of the next event, and whether this version has emitted it. None at the end.
-type Found = Result<Option<(Arc<[u8]>, bool)>>;
+/// The bytes of the next event. None at the end.
+type Found = Result<Option<Arc<[u8]>>>;
 
 impl<E: Message> Events<E> {
     pub(super) fn new(board: Arc<Board>, position: u64) -> Self {
@@ -76,19 +76,19 @@ impl<E: Message> Events<E> {
         if let Err(Error::Lost { last, .. }) = found {
             self.position = last;
         }
-        let Some((bytes, is_of_this_version)) = found? else { return Ok(None) };
+        let Some(bytes) = found? else { return Ok(None) };
         self.position += 1;
         let number = self.position;
-        let event = decode(&bytes, is_of_this_version);
+        let event = decode(&bytes);
         Ok(Some((number, event.ok_or(Error::Lost { first: number, last: number })?)))
     }
 }
 
-fn find(Published { log, earlier, is_current, end }: &Published, position: u64) -> Option<Found> {
+fn find(Published { log, is_current, end }: &Published, position: u64) -> Option<Found> {
     if position < log.last_dropped() {
         Some(Err(Error::Lost { first: position + 1, last: log.last_dropped() }))
     } else if position < log.last() {
-        Some(Ok(log.get(position + 1).map(|bytes| (bytes.clone(), position >= *earlier))))
+        Some(Ok(log.get(position + 1).cloned()))
     } else if position > log.last() && *is_current {
         Some(Err(Error::Ahead { last: log.last() }))
     } else {

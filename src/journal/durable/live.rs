@@ -91,7 +91,6 @@ impl<M: StateMachine> Live<M> {
         let tracker = shared_tracker.lock();
         hub.board.events.change(|events| {
             events.log = tracker.events.clone();
-            events.earlier = tracker.earlier_events;
             events.is_current = true;
         });
         let mut live = Self {
@@ -137,7 +136,7 @@ impl<M: StateMachine> Live<M> {
             {
                 return Err(CallError::KeyReused);
             }
-            return Ok(Lookup::Applied(first_answer(kept, &tracker)));
+            return Ok(Lookup::Applied(first_answer(kept)));
         }
         key.uptime = self.uptime.now();
         if tracker.keys.make_room(key.uptime, self.open_keys.len(), &self.settings.limits) {
@@ -276,12 +275,7 @@ impl<M: StateMachine> Applier<CallOf<M>> for Live<M> {
         }
 
         for (text, mut caller) in self.repeats.drain(..) {
-            caller.answer(
-                tracker
-                    .keys
-                    .get(&text)
-                    .map_or(Err(CallError::Unknown), |it| first_answer(it, &tracker)),
-            );
+            caller.answer(tracker.keys.get(&text).map_or(Err(CallError::Unknown), first_answer));
         }
         Ok(())
     }
@@ -312,7 +306,7 @@ impl<M: StateMachine> Applier<CallOf<M>> for Live<M> {
     }
 }
 
-fn first_answer<O: described::Value>(kept: &Kept, tracker: &Tracker) -> Result<O, CallError> {
+fn first_answer<O: described::Value>(kept: &Kept) -> Result<O, CallError> {
     let bytes = kept.output.as_ref().ok_or(Refusal::Skipped)?;
-    decode(bytes, kept.version == tracker.version).ok_or(CallError::Applied)
+    decode(bytes).ok_or(CallError::Applied)
 }

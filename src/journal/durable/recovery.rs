@@ -13,6 +13,10 @@ impl<M> Previous<M> {
     ///
     /// The function runs at each start and for each snapshot, until `M` has saved one. So it has to give the same
     /// result each time. The keys and the kept events stay, and `M` reads these by the names of their fields.
+    ///
+    /// `M` cannot read an output or event with a field that its type lacks: a repeat fails as
+    /// [`Applied`](super::CallError::Applied), and the event is [`Lost`](Error::Lost). So give a renamed field an
+    /// `alias`, and keep a removed one with `#[serde(default, skip_serializing)]`.
     pub fn new<Old: StateMachine>(convert: impl FnOnce(Old) -> M + 'static) -> Self {
         Self(Box::new(|history| {
             let old = last_state::<Old>(history)?;

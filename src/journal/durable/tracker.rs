@@ -46,7 +46,7 @@ pub(super) struct Tracker {
     pub(super) version: u32,
     pub(super) keys: Keys,
     pub(super) events: EventLog,
-    /// The number of the last event of an earlier version.
+    /// The number of the last event of an earlier version. Only the format of a snapshot needs it.
     pub(super) earlier_events: u64,
     /// None in a follower, which keeps neither keys nor events.
     pub(super) limits: Option<Limits>,
@@ -134,12 +134,9 @@ fn digest_of(value: &impl Serialize, counting: Counting) -> u64 {
     catching(|| digest(value, counting)).unwrap_or(0)
 }
 
-/// Reads a kept output or event. Only a later version may drop a field of it.
-pub(super) fn decode<T: described::Value>(bytes: &[u8], is_of_this_version: bool) -> Option<T> {
-    catching(
-        || if is_of_this_version { described::read_whole(bytes) } else { described::read(bytes) },
-    )
-    .ok()
+/// Reads a kept output or event. A type that would drop a field cannot read it, since a renamed one would be lost.
+pub(super) fn decode<T: described::Value>(bytes: &[u8]) -> Option<T> {
+    catching(|| described::read_whole(bytes)).ok()
 }
 
 /// Returns no bytes for a value that cannot be serialized.
