@@ -6,7 +6,9 @@ use std::convert::Infallible;
 
 use fastrand::Rng;
 use mainspring::Seq;
-use mainspring::node::record::{Incoming, Malformed, Outgoing, Record, Request, Status, Unreadable};
+use mainspring::node::record::{
+    Incoming, Malformed, Outgoing, Record, Request, Status, Unreadable,
+};
 
 /// A publisher, a subscriber, and what is on its way between them.
 struct Link {

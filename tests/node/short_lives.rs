@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use mainspring::node::Node;
+use mainspring::node::{Ask, Node};
 use mainspring::{Engine, Receiver};
 use tokio::runtime::Runtime;
 
@@ -26,22 +26,51 @@ fn a_new_publisher_reaches_each_running_subscriber_in_each_form() {
         others.iter().chain([&first]).map(|it| subscribe(it, "prices")).collect();
     until(|| first.members().len() == 3);
 
-    for round in 0..12 {
+    for round in 0..15 {
         let node = start(nodes.builder(&format!("feed {round}"), &[first.address()]));
         let mut feed = node.topic::<u32>("prices").unwrap().publisher();
-        match round % 4 {
-            0 => feed.send(round),
-            1 => feed.send_keyed("key", round),
-            2 => smol::block_on(feed.send_async(round)),
-            _ => smol::block_on(feed.into_shared().send_keyed_async("key", round)),
+        match round % 5 {
+            0 => feed.send(round).unwrap(),
+            1 => feed.send_keyed("key", round).unwrap(),
+            2 => feed.send_timeout(round, LONG).unwrap(),
+            3 => smol::block_on(feed.send_async(round)).unwrap(),
+            _ => smol::block_on(feed.into_shared().send_keyed_async("key", round)).unwrap(),
         }
-        .unwrap();
         assert_eq!(node.stats().topics[0].subscribers.len(), 4, "in round {round}");
         for inbox in &mut inboxes {
             let (seq, price) = inbox.recv_timeout(LONG).unwrap();
             inbox.handled(seq);
             assert_eq!(price, round);
         }
+        assert!(done(node.leave(LONG)));
+    }
+}
+
+#[test]
+fn a_new_node_that_waits_for_one_server_asks_the_running_server_of_a_key() {
+    let nodes = Nodes::new();
+    let first = start(nodes.builder("first", &[]));
+    let others = ["b", "c", "d"].map(|name| start(nodes.builder(name, &[first.address()])));
+    for node in others.iter().chain([&first]) {
+        let mut requests = node.service::<(), String>("owner").unwrap().serve().unwrap();
+        let name = node.id().name().to_owned();
+        thread::spawn(move || {
+            requests.messages().for_each(|(_, ((), reply))| drop(reply.send(name.clone())));
+        });
+    }
+    let owners_at = |node: &Node, servers| {
+        let service = node.service::<(), String>("owner").unwrap();
+        done(service.wait_for_servers(servers)).unwrap();
+        Vec::from_iter((0..16).map(|key| service.ask_keyed(&key, ())))
+    };
+    let answers = |asks: Vec<Ask<String>>| Vec::from_iter(asks.into_iter().map(Ask::wait));
+    let expected = answers(owners_at(&first, 4));
+    assert!(expected.iter().all(Result::is_ok));
+    until(|| first.members().len() == 3);
+
+    for round in 0..6 {
+        let node = start(nodes.builder(&format!("asker {round}"), &[first.address()]));
+        assert_eq!(answers(owners_at(&node, 1)), expected, "in round {round}");
         assert!(done(node.leave(LONG)));
     }
 }

@@ -1,4 +1,4 @@
-//! A message of the program, in the node's hands: its `clone` and its destructor may panic, and its type may be unknown.
+//! The program's messages, in code that passes them on: `clone` and `drop` may panic, and the type may be unknown.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -12,7 +12,7 @@
 //!
 //! | | file | function |
 //! |---|---|---|
-//! | The feeder reads the pool's member of the group, and copies the message. | `feeder`, `work` | `feed`, `take_next` |
+//! | The feeder copies a message from the pool's member of the group. | `feeder`, `work` | `feed`, `take_next` |
 //! | The pool admits the job within its limits. | `intake` | `add` |
 //! | The schedule assigns it to a worker, and wakes the task of that worker. | `schedule` | `assign` |
 //! | That task takes the job, and keeps it until it is finished. | `handle`, `in_flight` | `poll_news`, `hold` |

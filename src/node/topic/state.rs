@@ -38,7 +38,7 @@ pub struct Subscriber<T> {
 }
 
 pub(crate) struct TopicState {
-    pub(super) hub: Arc<Hub>,
+    pub(crate) hub: Arc<Hub>,
     pub(super) settings: Arc<Settings>,
     subscribers: Box<dyn AnySubscribers>,
     pub(crate) pools: Pools,

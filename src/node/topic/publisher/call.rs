@@ -6,6 +6,8 @@ use std::time::Duration;
 use crate::node::Message;
 use crate::node::core::Core;
 use crate::node::link::Hub;
+use crate::node::start_up::START_UP_TIME;
+use crate::node::time::real_now;
 use crate::sync::{Waiting, block_on_timeout};
 use crate::{
     Broadcaster, Permit, Reason, SendError, SendTimeoutError, Seq, SharedBroadcaster, SharedPermit,
@@ -109,8 +111,14 @@ impl<T: Message> Call<'_, T> {
     pub(super) fn send_timeout(
         mut self,
         value: T,
-        timeout: Duration,
+        mut timeout: Duration,
     ) -> Result<(), SendTimeoutError<T>> {
+        // A shorter limit could end within the start-up.
+        if timeout > START_UP_TIME && !self.hub.core.start_up.is_over() {
+            let began = real_now();
+            wait_for_members(&self.hub.core);
+            timeout = timeout.saturating_sub(began.elapsed());
+        }
         let mut value = match self.try_offer(None, value) {
             Ok(()) => return Ok(()),
             Err(error) => Some(error.into_inner()),

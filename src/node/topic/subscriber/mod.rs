@@ -3,7 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `retained` | the last broadcasts of this node, for late subscribers |
-//! | `input`, `copies`, `account` | the publisher's end of a link: what it reads, and what it keeps until that is handled |
+//! | `input`, `copies`, `account` | the publisher's end of a link: what it reads, and keeps until that is handled |
 //! | `reception` | the subscriber's end of a link |
 //! | `forward` | the task between the group and a subscriber of this node, if one is needed |
 
