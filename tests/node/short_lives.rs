@@ -47,7 +47,7 @@ fn a_new_publisher_reaches_each_running_subscriber_in_each_form() {
 }
 
 #[test]
-fn a_new_node_that_waits_for_one_server_asks_the_running_server_of_a_key() {
+fn a_new_node_that_has_the_running_servers_asks_the_same_server_for_a_key() {
     let nodes = Nodes::new();
     let first = start(nodes.builder("first", &[]));
     let others = ["b", "c", "d"].map(|name| start(nodes.builder(name, &[first.address()])));
@@ -58,19 +58,19 @@ fn a_new_node_that_waits_for_one_server_asks_the_running_server_of_a_key() {
             requests.messages().for_each(|(_, ((), reply))| drop(reply.send(name.clone())));
         });
     }
-    let owners_at = |node: &Node, servers| {
+    let owners_at = |node: &Node| {
         let service = node.service::<(), String>("owner").unwrap();
-        done(service.wait_for_servers(servers)).unwrap();
+        done(service.wait_for_running_servers(LONG)).unwrap();
         Vec::from_iter((0..16).map(|key| service.ask_keyed(&key, ())))
     };
     let answers = |asks: Vec<Ask<String>>| Vec::from_iter(asks.into_iter().map(Ask::wait));
-    let expected = answers(owners_at(&first, 4));
-    assert!(expected.iter().all(Result::is_ok));
     until(|| first.members().len() == 3);
+    let expected = answers(owners_at(&first));
+    assert!(expected.iter().all(Result::is_ok));
 
     for round in 0..6 {
         let node = start(nodes.builder(&format!("asker {round}"), &[first.address()]));
-        assert_eq!(answers(owners_at(&node, 1)), expected, "in round {round}");
+        assert_eq!(answers(owners_at(&node)), expected, "in round {round}");
         assert!(done(node.leave(LONG)));
     }
 }

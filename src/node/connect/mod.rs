@@ -26,5 +26,5 @@ pub(super) use dial::{dial_members, review};
 pub(super) use join::{advertise, join, join_neighbour};
 pub(super) use lookup::{Host, Resolver};
 pub use reach::Unreached;
-pub(super) use reach::{begin_asking, release_publishers, wait_for_all};
+pub(super) use reach::{ask_for_subscriptions, release_publishers, wait_for_all};
 pub(super) use serve::ask_for_stats;

@@ -73,7 +73,7 @@ pub(in crate::node) fn wait_for_all(
 }
 
 /// Ends the [start-up](crate::node::start_up) when the subscriptions of all members have arrived.
-async fn ask_for_subscriptions(core: Arc<Core>) {
+pub(in crate::node) async fn ask_for_subscriptions(core: Arc<Core>) {
     let has_arrived = |peer: &Arc<Peer>, stats: &NodeStats| core.start_up.check(&peer.id, stats);
     let asking = async {
         let mut pauses = RetryPauses::new(PAUSE_MIN, PAUSE_MAX);
@@ -134,11 +134,4 @@ async fn ask_all(
     known.retain(|node| node.name != core.id.name && !core.peers.is_past(node));
     *missing = &known - &reached;
     missing.is_empty()
-}
-
-/// Starts the task that asks the members for their subscriptions, unless it runs or the start-up is over.
-pub(in crate::node) fn begin_asking(core: &Arc<Core>) {
-    if core.start_up.begin_asking() {
-        core.tasks.spawn(ask_for_subscriptions(core.clone()));
-    }
 }

@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use crate::engine::key_hash::hash;
 use crate::node::codec::Encoding;
-use crate::node::connect::begin_asking;
 use crate::node::pool::Pool;
 use crate::node::topic::{SubscribeOptions, Subscriber, Topic, TopicError, TopicOptions};
 use crate::node::{Codec, Message, TopicStats, Unreached};
@@ -218,20 +217,14 @@ impl<Q: Message, A: Message> Service<Q, A> {
 
     /// Waits until there are so many servers, on all nodes together.
     ///
-    /// On a node that has just started, it also waits for the servers that were running before, so that a key selects
-    /// the same one as on the other nodes. That ends three seconds after the node's start at the latest.
+    /// More may be running. Before a keyed request, a node that has just started needs them all:
+    /// see [`wait_for_running_servers`](Self::wait_for_running_servers).
     ///
     /// # Errors
     ///
     /// [`Left`](TopicError::Left) if this node has left, or was dropped.
     pub fn wait_for_servers(&self, count: usize) -> Waiting<Result<(), TopicError>> {
-        let core = self.requests.state.hub.core.clone();
-        begin_asking(&core);
-        let enough = self.requests.wait_for_subscribers(count);
-        Waiting::new(async move {
-            core.start_up.released().await;
-            enough.await
-        })
+        self.requests.wait_for_subscribers(count)
     }
 
     /// Waits until this node has the servers of all known nodes, but no longer than `within`. There may be none.

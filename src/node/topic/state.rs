@@ -1,6 +1,6 @@
 //! `TopicState`: puts a hub, its plain subscribers and its pools together, whatever the type of the messages.
 //!
-//! Only this file chooses between the two: once for each new subscriber. It also has what the node asks of each topic.
+//! It chooses between the two once for each new subscriber. It also has what the node asks of each topic.
 
 use std::any::Any;
 use std::marker::PhantomData;
@@ -38,7 +38,7 @@ pub struct Subscriber<T> {
 }
 
 pub(crate) struct TopicState {
-    pub(crate) hub: Arc<Hub>,
+    pub(super) hub: Arc<Hub>,
     pub(super) settings: Arc<Settings>,
     subscribers: Box<dyn AnySubscribers>,
     pub(crate) pools: Pools,

@@ -3,7 +3,7 @@
 //! ```text
 //!   stream ──▶ Arrivals ──messages, gaps──▶ the subscriber's Receiver
 //!     ▲                                                │ progress, outcomes
-//!     └───────────────────── Receipts ◀────────────────┘
+//!     └─────── Reception ◀── Outcomes ◀────────────────┘
 //! ```
 //!
 //! One task for each peer owns the link over all connections. If the publisher gives the link up, the task tells the

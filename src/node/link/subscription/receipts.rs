@@ -42,10 +42,12 @@ impl Outcomes for Arc<SharedReceipts> {
     }
 
     fn add_gap(&mut self, subscription: &Subscription, rejection: Option<&Undeliverable>) {
+        if rejection.is_some() {
+            subscription.note_loss();
+        }
         let receipts = &mut *self.receipts.lock();
         if let Some(reason) = rejection {
             receipts.tell(receipts.placed, Some(reason.to_wire()));
-            subscription.note_loss();
         }
         receipts.placed += 1;
     }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use crate::engine::key_hash::hash;
 use crate::engine::refuse_clone;
 use crate::node::Message;
-use crate::node::connect::begin_asking;
+use crate::node::connect::ask_for_subscriptions;
 use crate::node::link::Hub;
 use crate::{Broadcaster, SendError, SendTimeoutError, TrySendError};
 use call::{Call, Handle};
@@ -28,8 +28,8 @@ use call::{Call, Handle};
 ///
 /// On a node that has just started, `send`, `send_async` and their keyed forms first wait until the members have stated
 /// their subscriptions. So a subscriber that was running before gets each message. That wait ends three seconds after
-/// the node's start at the latest, and `send_timeout` makes it if its limit is longer. A subscriber that is missed all
-/// the same gets a [`Gap`](crate::node::Gap), or [`Node::leave`](crate::node::Node::leave) returns false.
+/// the node's start at the latest. `send_timeout` waits too, if its limit is above three seconds. A subscriber that is
+/// missed all the same gets a [`Gap`](crate::node::Gap), or [`Node::leave`](crate::node::Node::leave) returns false.
 ///
 /// A publisher is not `Clone`, since it owns a lane. [`into_shared`](Self::into_shared) gives a handle whose clones
 /// have one order and one capacity, and [`new_lane`](Self::new_lane) gives a further publisher.
@@ -54,7 +54,9 @@ pub struct Publisher<T: Message> {
 
 impl<T: Message> Publisher<T> {
     pub(super) fn new(hub: Arc<Hub>) -> Self {
-        begin_asking(&hub.core);
+        if hub.core.start_up.begin_asking() {
+            hub.core.tasks.spawn(ask_for_subscriptions(hub.core.clone()));
+        }
         Self { broadcaster: hub.group.cast().broadcaster(), hub }
     }
 
