@@ -98,8 +98,8 @@ impl Arena {
 
     /// Claims `len` bytes, to write a frame in place.
     ///
-    /// If the arena's own memory has no room, the call allocates more. That is freed when its frames are dropped, and
-    /// the arena has moved on. [`try_claim`](Self::try_claim) never allocates.
+    /// If the arena's own memory has no free space, the call allocates more. That is freed when its frames are dropped,
+    /// and the arena has moved on. [`try_claim`](Self::try_claim) never allocates.
     ///
     /// Such an allocation has the length of the claim, and 256 KiB more.
     ///
@@ -131,7 +131,7 @@ impl Arena {
         Ok(Claim { arena: self, len, written: 0 })
     }
 
-    /// Makes a frame with a copy of the bytes. Allocates if the arena's own memory has no room.
+    /// Makes a frame with a copy of the bytes. Allocates if the arena's own memory has no free space.
     ///
     /// ```
     /// let (mut tx, mut rx) = mainspring::Engine::new().channel();

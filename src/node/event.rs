@@ -49,7 +49,7 @@ pub enum Event {
         /// What was wrong the last time.
         reason: String,
     },
-    /// One of two nodes does not accept the other one, or its subscription. Both are told.
+    /// One of two nodes does not accept the other one, or its subscription. Both are notified.
     Refused {
         /// The address of the other node.
         address: SocketAddr,

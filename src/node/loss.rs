@@ -153,7 +153,9 @@ impl Undeliverable {
         }
         let cause = match self {
             Self::Ended(reason) => Cause::Ended(reason.code() - 1),
-            Self::NoWorker { .. } => unreachable!("only the publisher's own node is told that"),
+            Self::NoWorker { .. } => {
+                unreachable!("only the publisher's own node is notified of that")
+            }
             Self::TooLarge { len } => Cause::TooLarge(*len),
             Self::NotEncodable(error) => Cause::NotEncodable(shorten(error)),
             Self::NotDecodable(error) => Cause::NotDecodable(shorten(error)),
@@ -189,7 +191,7 @@ impl Undeliverable {
 
 /// Messages of another node that a subscriber does not get: the value of a [`Notice`](crate::Notice) in their place.
 ///
-/// [`recv_event`](crate::Receiver::recv_event) returns the notice. The calls that receive only messages pass over it.
+/// [`recv_event`](crate::Receiver::recv_event) returns the notice. The calls that receive only messages skip it.
 /// [`Receiver::missed`](crate::Receiver::missed) counts the gap in both cases.
 ///
 /// ```

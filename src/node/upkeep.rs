@@ -54,7 +54,7 @@ pub(super) fn keep_up(
 }
 
 fn end_links(core: &Core, peer: &Arc<Peer>) {
-    log!(WARN, peer = peer.id, address = peer.address; "the way to the node stays cut");
+    log!(WARN, peer = peer.id, address = peer.address; "the node stays unreachable");
     // First the connection: the end of a stream must not tell the other node that a subscriber was dropped.
     if let Some(connection) = peer.connection() {
         connection.close(Close::Down.into(), b"nothing is acknowledged");

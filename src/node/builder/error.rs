@@ -32,7 +32,7 @@ pub enum StartError {
         /// Where it is to listen.
         address: SocketAddr,
     },
-    /// A file or folder cannot be used.
+    /// A file or directory cannot be used.
     #[error("{path}: {error}")]
     File {
         /// Its path.
@@ -44,9 +44,9 @@ pub enum StartError {
     /// The certificates cannot be used.
     #[error("the certificates cannot be used: {0}")]
     Certificate(String),
-    /// The system has no folder for the state of programs: `HOME` is not set, or on Windows `LOCALAPPDATA`.
+    /// The system has no directory for the state of programs: `HOME` is not set, or on Windows `LOCALAPPDATA`.
     #[error(
-        "there is no folder in which the nodes of this user find each other: set HOME, or name a folder"
+        "there is no directory in which the nodes of this user find each other: set HOME, or name a directory"
     )]
     NoHome,
     /// The thread of the node could not be started.

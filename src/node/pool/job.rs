@@ -181,7 +181,7 @@ impl Response {
     }
 }
 
-/// Why a request has no answer. [`may_have_run`](Self::may_have_run) tells whether it is safe to ask again.
+/// Why a request has no answer. [`may_have_run`](Self::may_have_run) says whether it is safe to ask again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AskError {

@@ -24,7 +24,7 @@ use crate::sync::{Mutex, Sleep, ThreadBudget, block_on};
 /// # Cancel safety
 ///
 /// Dropping it abandons the request. No server gets a request that still waits on this node. Otherwise the server's
-/// [`Reply`](crate::Reply) closes. A wait on `&mut ask` can be cancelled and begun again.
+/// [`Reply`](crate::Reply) closes. A wait on `&mut ask` can be cancelled and started again.
 #[must_use = "dropping an ask abandons its request"]
 pub struct Ask<A> {
     outcome: Arc<Outcome>,

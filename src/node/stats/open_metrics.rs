@@ -28,7 +28,9 @@ const SUBSCRIBER_METRICS: &[Metric<SubscriberStats>] = &[
 
 const POOL_METRICS: &[Metric<PoolStats, Value>] = &[
     (gauge("pool_workers", "Workers of a pool, or servers."), |it| it.workers.len().into()),
-    (gauge("pool_waiting", "Jobs of this node that no worker has begun."), |it| it.waiting.into()),
+    (gauge("pool_waiting", "Jobs of this node that no worker has started."), |it| {
+        it.waiting.into()
+    }),
     (seconds("pool_oldest_seconds", "Age of the oldest waiting job."), |it| it.oldest.into()),
 ];
 

@@ -357,7 +357,7 @@ fn the_options_for_links_reach_the_node() {
     let publisher = Watched::start(&user, &format!("publish t -v {options}"));
     publisher.expect("frozen subscribes");
     subscriber.signal("STOP");
-    publisher.expect("the way to the node is cut");
+    publisher.expect("the node is unreachable");
 
     for wrong in ["--idle-timeout 0", "--datagram-max 1199", "--unhandled-max x"] {
         let refused = user.run(&words(&format!("members {wrong}")));
