@@ -1,5 +1,7 @@
 //! Membership: which processes of a cluster are there.
 //!
+//! <!-- For maintainers. Rustdoc shows the user's page instead.
+//!
 //! [`Membership`] is a state machine. It has no sockets, threads or clocks: the program around it hands it what has
 //! arrived and which timers have come, and does what it asks for by a [`Runtime`]. So it runs over any network, and in
 //! a simulator.
@@ -28,6 +30,7 @@
 //! | `update` | what a claim changes |
 //! | `tasks` | what a timer causes |
 //! | `receive` | what a message causes |
+//! -->
 //!
 #![cfg_attr(doc, doc = links!(
     Config::lan, Config::suspicion_periods, Config::wan, Event::Metadata, Membership, Membership::broadcast,

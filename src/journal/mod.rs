@@ -1,5 +1,7 @@
 //! The order on disk: recovery, replay, and timers that replay.
 //!
+//! <!-- For maintainers. Rustdoc shows the user's page instead.
+//!
 //! In reading order:
 //!
 //! | file | content |
@@ -16,6 +18,7 @@
 //! | `running`, `handle`, `builder` | a running journal, and its start |
 //! | `stream/` | the journal in a stream of NATS JetStream: mirrors and standbys |
 //! | `durable/` | a state machine on a journal |
+//! -->
 //!
 #![cfg_attr(doc, doc = links!(
     AsyncReader::progress, AsyncReader::recovered, AsyncReader::recv_by, Builder::input, Builder::last,

@@ -1,5 +1,7 @@
 //! Nodes: programs, on one machine or several, that send each other numbered messages.
 //!
+//! <!-- For maintainers. Rustdoc shows the user's page instead.
+//!
 //! In reading order:
 //!
 //! | file | content |
@@ -22,6 +24,7 @@
 //! | `topic` | groups that span nodes, and their plain subscribers |
 //! | `service` | request and reply, on a pool |
 //! | `builder` | settings, and the start |
+//! -->
 //!
 #![cfg_attr(doc, doc = links!(
     Builder::cut_timeout, Builder::runtime, Builder::state_dir, Builder::subscriptions_max, Builder::unhandled_max,

@@ -1,6 +1,8 @@
 //! Shared objects: one exposer is elected, and all observers read the latest state.
 //!
-//! <!-- In reading order:
+//! <!-- For maintainers. Rustdoc shows the user's page instead.
+//!
+//! In reading order:
 //!
 //! | file | content |
 //! |---|---|

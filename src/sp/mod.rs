@@ -1,5 +1,7 @@
 //! Scalability protocols: sockets that talk to nanomsg and nng.
 //!
+//! <!-- For maintainers. Rustdoc shows the user's page instead.
+//!
 //! In reading order:
 //!
 //! | file | content |
@@ -12,6 +14,7 @@
 //! | `core` | the state of a socket, which joins a protocol to its pipes |
 //! | `reactor` | the I/O thread |
 //! | `facade` | sessions, sockets, endpoints, devices, probes |
+//! -->
 //!
 #![cfg_attr(doc, doc = links!(
     Bus, ConfigOption, ConfigOption::RecvPreferNew, Device, Message::seq, Pair, Pair1, Probe, Protocol, Pub, Pull, Push,

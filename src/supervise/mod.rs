@@ -1,5 +1,7 @@
 //! Supervision: tasks and threads that learn of each other's end, and are restarted.
 //!
+//! <!-- For maintainers. Rustdoc shows the user's page instead.
+//!
 //! ```text
 //!   the work ends ──▶ its destructors run ──▶ its senders are fenced ──▶ Report ──▶ receivers, devices, supervisor
 //! ```
@@ -7,6 +9,7 @@
 //! The source, in reading order: `panic` and `report` (why a device has ended), `wait` and `spawner` (threads, tasks
 //! and time), `device` (links), `rules` (a supervisor as a state machine), `tree` (the shell around it), and
 //! `handler` and `kept` (receivers that outlive their reader).
+//! -->
 //!
 #![cfg_attr(doc, doc = links!(
     Backoff, Builder::intensity, Builder::start, Child::ready_within, Child::stop_within, Child::supervisor,

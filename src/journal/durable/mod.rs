@@ -1,5 +1,7 @@
 //! A state machine that survives crashes.
 //!
+//! <!-- For maintainers. Rustdoc shows the user's page instead.
+//!
 //! ```text
 //!   callers ──▶ journal's writer: look up the key, write, sync, apply, answer
 //!                      │ a number and its digest
@@ -22,6 +24,7 @@
 //! | `live` | the writer's part |
 //! | `saving`, `inputs`, `standby`, `keeper` | the keeper's part |
 //! | `events`, `handle`, `builder` | a running machine, and its start |
+//! -->
 //!
 #![cfg_attr(doc, doc = links!(
     Builder::accept_difference, Builder::history, Builder::inputs, Builder::keep_all_history, Builder::skip, CallError,
