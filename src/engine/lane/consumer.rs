@@ -93,10 +93,10 @@ impl<T> Consumer<T> {
         self.state().tail_word() > self.granted
     }
 
-    /// Whether the lane has no news, and the receiver has freed the slot of each message that it has read.
+    /// Whether the consumer has lanes or slots to [free](Self::release_slots).
     #[inline]
-    pub(crate) fn is_quiet(&self) -> bool {
-        !self.has_news() && !(self.owes_slots | self.owes_lanes)
+    pub(crate) fn owes_release(&self) -> bool {
+        self.owes_slots | self.owes_lanes
     }
 
     /// Calls a method of [`fences`](Self::fences) that needs the lane and the receiver's position.
@@ -317,7 +317,7 @@ impl<T> Consumer<T> {
     /// messages.
     #[inline(always)]
     pub(crate) fn is_unsettled(&self) -> bool {
-        self.owes_slots | self.owes_lanes | (self.missed != 0)
+        self.owes_release() | (self.missed != 0)
     }
 
     /// Returns how many messages a single receiver was lent and has forgotten, and that are still in their slots.

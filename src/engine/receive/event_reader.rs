@@ -574,13 +574,16 @@ impl<T: Send + 'static> EventReader<T> {
         runs.take_from_other_lane().inspect(|message| self.last_seq = message.0)
     }
 
-    /// Whether it is certain, without the look, that a `try_` call finds nothing. No other lane has rung.
+    /// Whether a `try_` call may return `Empty` without the look. Its run is consumed, and no other lane has rung.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    pub(super) fn is_plainly_empty(&self) -> bool {
+    pub(super) fn may_report_empty(&self) -> bool {
         self.runs.runs_steps()
             && self.dependencies.is_none()
-            && self.runs.is_plainly_quiet()
-            && self.shard.is_settled()
+            && !self.runs.may_have_unrung_news()
+            && self
+                .shard
+                .running_board()
+                .is_some_and(|it| !it.has_changes() && it.has_handed_out_all())
             && !self.runs.inbox().is_closed()
             && !self.runs.has_pending()
     }
@@ -589,7 +592,7 @@ impl<T: Send + 'static> EventReader<T> {
     /// True if the current lane has one then.
     #[inline(always)]
     pub(super) fn spin_for_single(&self) -> bool {
-        spin_while(|| !self.runs.has_other_rung() && self.is_plainly_empty());
+        spin_while(|| !self.runs.has_other_rung() && self.may_report_empty());
         self.glance() == Glance::CurrentLane
     }
 
@@ -609,11 +612,11 @@ impl<T: Send + 'static> EventReader<T> {
         }
         if !self.runs.are_all_flags_set() {
             // A yield needs no wake-up, so a receiver that never parks need not have the runner set the flags.
-            return self.runs.is_plainly_quiet()
-                && self.shard.yield_task_once(task_wait, cx, || self.may_have_any());
+            return !self.runs.may_have_unrung_news()
+                && self.shard.yield_task_once(task_wait, cx, || self.must_stay_awake());
         }
         if task_wait.is_still_parked(cx)
-            || self.shard.yield_task_once(task_wait, cx, || self.may_have_any())
+            || self.shard.yield_task_once(task_wait, cx, || self.must_stay_awake())
         {
             return true;
         }
@@ -642,18 +645,18 @@ impl<T: Send + 'static> EventReader<T> {
             return false;
         }
         self.shard.park_without_pass(task_wait, parker, cx);
-        let may_have_any = self.may_have_any();
-        if may_have_any {
+        let must_stay_awake = self.must_stay_awake();
+        if must_stay_awake {
             task_wait.unpark();
         }
-        !may_have_any
+        !must_stay_awake
     }
 
-    /// The last check before a task parks.
+    /// The last check before a task parks or yields: whether a message or the end may have come meanwhile.
     ///
     /// By `|`, here and in the functions called: nearly always all of them have to look, and a branch costs more.
     #[inline(always)]
-    fn may_have_any(&self) -> bool {
+    fn must_stay_awake(&self) -> bool {
         let Self { runs, .. } = self;
         // Only a pass closes the receiver. An earlier look can have taken the ring of the last sender, and run none.
         let is_ending = runs.inbox().sources.have_ended() | self.is_closed();

@@ -386,9 +386,9 @@ impl<T: Send + 'static> SharedQueue<T> {
                     self.lane.announce_seq_wait();
                     false
                 }
-                _ => self
-                    .lane
-                    .announce_slot_wait(self.lane.published().0, self.shard.may_spare_barrier()),
+                _ => self.lane.announce_slot_wait(self.lane.published().0, || {
+                    self.shard.has_handed_out_all()
+                }),
             };
             // The threads that free slots or assign numbers see the waker, or the next look finds what they have done.
             Shard::park_waker(parker, Waker::from(self.clone()), is_heavy);
