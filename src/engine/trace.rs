@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   debug   joined, left                   kind, receiver, id, group, outbox
-//!   debug   waits for room, has room       receiver, id; how long the sender waited (ns)
+//!   debug   waits for a slot, has room       receiver, id; how long the sender waited (ns)
 //!   warn    slow receiver                  receiver, id; how long a sender has waited (ns)
 //!   info    closed                         clock; a warning if not everything was received: how much
 //!   error   closed: a pass has panicked
@@ -146,7 +146,7 @@ mod imp {
     /// A sender is about to park until this receiver frees a slot.
     pub(crate) fn wait_started(label: Option<&Label>) {
         let (receiver, id) = (label.and_then(Label::name), label.map(|label| label.0.id));
-        tracing::debug!(target: TARGET, receiver, id, "waits for room");
+        tracing::debug!(target: TARGET, receiver, id, "waits for a slot");
     }
 
     /// A sender that has called [`wait_started`] waits no longer. `room` says whether a slot was freed.
@@ -154,7 +154,7 @@ mod imp {
         let (receiver, id) = (label.and_then(Label::name), label.map(|label| label.0.id));
         let waited_ns = waited.as_nanos() as u64;
         if is_free {
-            tracing::debug!(target: TARGET, receiver, id, waited_ns, "has room");
+            tracing::debug!(target: TARGET, receiver, id, waited_ns, "has a slot");
         } else {
             tracing::debug!(target: TARGET, receiver, id, waited_ns, "waits no longer");
         }

@@ -84,7 +84,7 @@ pub struct LaneStats {
     pub held_by: Option<usize>,
     /// For the lane of a live [`Forwarder`](crate::Forwarder): the number up to which it will forward nothing more.
     ///
-    /// The forwarder with the lowest number holds up its [`Follower`](crate::Follower):
+    /// The forwarder with the lowest number blocks its [`Follower`](crate::Follower):
     /// [`Stats::slowest_forwarder`](crate::Stats::slowest_forwarder) finds it.
     pub passed: Option<Seq>,
 }

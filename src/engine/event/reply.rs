@@ -51,7 +51,7 @@ use crate::sync::{Arc, SpinGuard, SpinLock, ThreadBudget, wake_task};
 /// For [`Engine::close`](crate::Engine::close) to wait for an answer, hold the progress of the worker's receiver, and
 /// answer before the worker asks for its next message. The close does not wait for a reply that was passed on to
 /// another thread. A late reply returns its value, and the report can be clean all the same.
-#[must_use = "dropping a reply tells the `Answer` that there is none"]
+#[must_use = "dropping a reply notifies the `Answer` that there is none"]
 pub struct Reply<R> {
     oneshot: Arc<OneShot<R>>,
     /// Whether `send` or `submit` was called.
@@ -100,9 +100,9 @@ pub struct Reply<R> {
 ///
 /// # Cancel safety
 ///
-/// A wait on `&mut answer` can be cancelled and begun again, and loses nothing. A cancelled wait on `answer` itself
+/// A wait on `&mut answer` can be cancelled and started again, and loses nothing. A cancelled wait on `answer` itself
 /// drops the `Answer`.
-#[must_use = "dropping an answer tells the `Reply` that nothing waits for it"]
+#[must_use = "dropping an answer notifies the `Reply` that nothing waits for it"]
 pub struct Answer<R> {
     oneshot: Asker<OneShot<R>>,
     /// Whether a task has polled the answer.

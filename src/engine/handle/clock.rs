@@ -10,7 +10,7 @@ use crate::engine::error::{WaitError, WaitTimeoutError};
 use crate::engine::wait::Deadline;
 use crate::sync::{Arc, ThreadBudget};
 
-/// Tells the last sequence number that was assigned, and waits for a number.
+/// Reports the last sequence number that was assigned, and waits for a number.
 ///
 /// This is a handle. Clones belong to the same engine. [Progress](mod@crate::manual::progress) compares the clock with
 /// the progress of receivers.

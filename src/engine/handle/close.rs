@@ -325,7 +325,7 @@ fn left_in(shard: &Shard) -> Vec<Left> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
-#[must_use = "it tells whether anything was left"]
+#[must_use = "it says whether anything was left"]
 pub struct Closing {
     /// The last sequence number that was assigned.
     pub clock: Seq,

@@ -303,7 +303,7 @@ impl<R: Reader> Condition for Found<'_, R> {
 // ---------------------------------------------------------------------------------------------------------------------
 // What a receiver returns.
 
-/// What a receiver is told: a message, a notice, or how far the clock has come.
+/// What a receiver returns: a message, a notice, or how far the clock has come.
 ///
 /// Each event says that the receiver has received everything with a lower sequence number that was meant for it. So a
 /// time window that ends at t is complete after any event above t, or after `Clock(t)`.

@@ -25,7 +25,7 @@ impl<T: Send + 'static> Iterator for Messages<'_, T> {
 
 /// Owns a [`Receiver`], a [`SharedReceiver`] or a [`Merge`], and iterates over its messages until it closes.
 ///
-/// It passes over [notices](crate::Notice), as a `Stream` does: if it ended there, the messages behind the notice would
+/// It skips [notices](crate::Notice), as a `Stream` does: if it ended there, the messages behind the notice would
 /// be dropped with it. A loop over `&mut receiver` is one over [`Receiver::messages`], and stops at a notice.
 ///
 /// ```

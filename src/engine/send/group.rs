@@ -89,14 +89,14 @@ impl<T: Send + 'static> Group<T> {
     /// [closes](Receiver::close). It loses no other message.
     ///
     /// It goes on in order. [`recv_event`](Receiver::recv_event) returns each gap at its place, as a notice with a
-    /// [`Skipped`](crate::Skipped). Calls that return only messages pass over it, and [`missed`](Receiver::missed)
+    /// [`Skipped`](crate::Skipped). Calls that return only messages skip it, and [`missed`](Receiver::missed)
     /// counts it.
     ///
     /// The message that the member is cloning or borrowing keeps its slot. For that time a broadcaster can have to
     /// wait, and its `try_send` can return `Full`.
     ///
-    /// The member skips in each group that it joins. An outbox selects it neither by key nor by turn. It cannot be a
-    /// [stage](Receiver::stage).
+    /// The member skips in each group that it joins. An outbox selects it neither by key nor round-robin. It cannot be
+    /// a [stage](Receiver::stage).
     ///
     /// Each message costs the member a memory fence. A `try_send` that fails costs it no message. Its `len` counts only
     /// the messages that it can still receive. A clock covers the messages and the gaps that it has received. For a
@@ -216,7 +216,7 @@ impl<T: Send + 'static> Group<T> {
     /// A message that the receiver is reading at this moment stays valid, and its slot is not free before the receiver
     /// has finished: that is a message in a [`Ref`](crate::Ref), or in a batch by reference.
     ///
-    /// A clock that the receiver is told does not cover the lost broadcasts.
+    /// A clock that the receiver reports does not cover the lost broadcasts.
     pub fn remove(&self, member: &Address<T>) -> bool {
         self.state.ask_owner_to_end(&member.endpoint, Ending::Remove)
             || self.state.end_membership(&member.endpoint, true)

@@ -199,10 +199,10 @@ fn stalls(
 ) -> [Seen; 3] {
     let (dispatch, told) = watch(Level::DEBUG, || ());
     let sends = thread::spawn(move || with_default(&dispatch, send));
-    let waits = next(&told, "waits for room");
+    let waits = next(&told, "waits for a slot");
     let slow = next(&told, "slow receiver");
     receive();
-    let goes_on = next(&told, "has room");
+    let goes_on = next(&told, "has a slot");
     sends.join().unwrap();
     for seen in [&waits, &slow, &goes_on] {
         assert_eq!(seen.get("id"), of.to_string(), "{seen:?}");
@@ -323,9 +323,9 @@ fn a_wait_without_a_free_slot_is_reported() {
             });
         });
         let in_order = |message| assert!(told.recv().unwrap().is(message, of));
-        in_order("waits for room");
+        in_order("waits for a slot");
         in_order("waits no longer");
-        in_order("waits for room");
+        in_order("waits for a slot");
         drop(rx);
         in_order("waits no longer");
         sends.join().unwrap();

@@ -7,7 +7,7 @@ use crate::engine::lane::Notice;
 
 /// The value of the [notice](Notice) that a receiver gets when a receiver in front of it has ended early.
 ///
-/// [`Receiver::behind`](crate::Receiver::behind) tells when that is so. The notice has no sequence number of its own,
+/// [`Receiver::behind`](crate::Receiver::behind) says when that is so. The notice has no sequence number of its own,
 /// but that of the clock when the other receiver ended.
 ///
 /// The receiver has closed itself by then, and has lost the unread broadcasts of its groups. So no sender waits for it.

@@ -24,7 +24,7 @@ use work_queue::{CallKind, HasResult, RecvCall, RecvResult, WorkQueue, to_recv_r
 
 /// Receives for several threads or tasks, by `&self`: each message goes to one of them.
 ///
-/// This is a handle, and a work queue: clones take the messages in turn. [`Receiver::into_shared`] creates it.
+/// This is a handle, and a work queue: each message goes to one clone. [`Receiver::into_shared`] creates it.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -59,8 +59,8 @@ use work_queue::{CallKind, HasResult, RecvCall, RecvResult, WorkQueue, to_recv_r
 ///
 /// # Closing
 ///
-/// As for a [`Receiver`](Receiver#closing). The receiver is dropped with the last handle. It passes over
-/// [notices](crate::Notice), also over that of an [early end](Receiver::behind) in front of it: then it just closes.
+/// As for a [`Receiver`](Receiver#closing). The receiver is dropped with the last handle. It skips
+/// [notices](crate::Notice), also that of an [early end](Receiver::behind) in front of it: then it just closes.
 ///
 /// No call returns `Closed` while a future can still give a message back. Such a message counts as unread, also in the
 /// report of [`Engine::close`](crate::Engine::close).
@@ -74,7 +74,7 @@ use work_queue::{CallKind, HasResult, RecvCall, RecvResult, WorkQueue, to_recv_r
 /// topic's publisher gets a lost job back.
 ///
 /// If the program holds that progress, or the receiver is a topic's, [`Engine::close`](crate::Engine::close) waits for
-/// the unfinished jobs. Give each worker a clone of its own. Only threads that use the blocking calls are told apart
+/// the unfinished jobs. Give each worker a clone of its own. Only threads that use the blocking calls are distinguished
 /// when they share one handle. Among tasks on one handle, the next call of one counts as the end of another one's job.
 ///
 /// # Cancel safety
@@ -448,7 +448,7 @@ impl<T: Send + 'static> Stream for SharedReceiver<T> {
 
     /// The next message for this handle; `None` when the receiver has closed.
     ///
-    /// A pending stream keeps its place among the calls, also if the future of `next()` is dropped. The next call of
+    /// A pending `Stream` keeps its place among the calls, also if the future of `next()` is dropped. The next call of
     /// this handle, in any form, gets the message for that place. Until then the message is delayed,
     /// [as by a forgotten future](SharedReceiving#cancel-safety). So in a `select!` whose other branches take long, use
     /// [`recv_async`](Self::recv_async).

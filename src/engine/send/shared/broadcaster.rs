@@ -167,7 +167,7 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
     /// # Cancel safety
     ///
     /// A future that is dropped before it is ready has sent the value if the value had left the queue. Otherwise it
-    /// drops the value. [`SharedStamping::into_inner`] tells which, and returns a value that was not sent.
+    /// drops the value. [`SharedStamping::into_inner`] says which, and returns a value that was not sent.
     ///
     /// # Errors
     ///
@@ -195,7 +195,7 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
     ///
     /// # Errors
     ///
-    /// If the broadcaster is [closed](Self#closing). The error tells how many values were sent, and returns the others.
+    /// If the broadcaster is [closed](Self#closing). The error says how many values were sent, and returns the others.
     ///
     /// # Panics
     ///
@@ -228,7 +228,7 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
     ///
     /// # Errors
     ///
-    /// If the broadcaster is [closed](Self#closing). The error tells how many values were sent, and returns the others.
+    /// If the broadcaster is [closed](Self#closing). The error says how many values were sent, and returns the others.
     ///
     /// # Panics
     ///

@@ -197,7 +197,7 @@ fn each_form_of_each_handle_waits_in_the_same_way() {
         for (full, Row { name, try_send, give_up, waiting }) in at_lanes.chain(at_logs) {
             let stall = if full == Full::Lane { [1, 0] } else { [0, 1] };
             let waited =
-                |is_sent, end: &str| (is_sent, stall, vec!["waits for room".into(), end.into()]);
+                |is_sent, end: &str| (is_sent, stall, vec!["waits for a slot".into(), end.into()]);
 
             let refused = trial(full, try_send, try_send, Then::Nothing);
             assert_eq!(refused, (false, [0, 0], Vec::new()), "{name}, {full:?}");
@@ -207,7 +207,7 @@ fn each_form_of_each_handle_waits_in_the_same_way() {
             }
             for (form, send) in waiting.into_iter().enumerate() {
                 let freed = trial(full, try_send, send, Then::Frees);
-                assert_eq!(freed, waited(true, "has room"), "{name}, form {form}, {full:?}");
+                assert_eq!(freed, waited(true, "has a slot"), "{name}, form {form}, {full:?}");
                 let closed = trial(full, try_send, send, Then::Closes);
                 assert_eq!(
                     closed,
