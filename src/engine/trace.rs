@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   debug   joined, left                   kind, receiver, id, group, outbox
-//!   debug   waits for a slot, has room       receiver, id; how long the sender waited (ns)
+//!   debug   waits for a slot, has a slot   receiver, id; how long the sender waited (ns)
 //!   warn    slow receiver                  receiver, id; how long a sender has waited (ns)
 //!   info    closed                         clock; a warning if not everything was received: how much
 //!   error   closed: a pass has panicked
