@@ -5,7 +5,7 @@
 //!   gateway ─┘              └▶ shard b ◀─┘
 //!
 //!   orders limit 100 & orders shard a & orders shard b &
-//!   echo ada 30 | orders gateway
+//!   echo ada 30 | orders gateway    # when both shards have said that they are ready
 //! ```
 //!
 //! Each order gets an answer, or an error that says whether it may have run. At SIGTERM a process first finishes the
