@@ -57,7 +57,7 @@ thread_local! {
     static YIELDS: Cell<u64> = const { Cell::new(0) };
 }
 
-#[inline(always)]
+#[inline]
 fn count(counter: &'static LocalKey<Cell<u64>>) {
     if cfg!(feature = "parts") {
         counter.set(counter.get() + 1);
@@ -65,7 +65,7 @@ fn count(counter: &'static LocalKey<Cell<u64>>) {
 }
 
 /// Counts that the calling thread reads the tail of a lane. Does nothing without debug assertions.
-#[inline(always)]
+#[inline]
 pub(crate) fn count_read() {
     if cfg!(debug_assertions) {
         count(&READS);

@@ -178,14 +178,14 @@ impl<E> DenseSlab<E> {
 impl<E> Index<usize> for DenseSlab<E> {
     type Output = E;
 
-    #[inline(always)]
+    #[inline]
     fn index(&self, key: usize) -> &E {
         &self.entries[key].entry
     }
 }
 
 impl<E> IndexMut<usize> for DenseSlab<E> {
-    #[inline(always)]
+    #[inline]
     fn index_mut(&mut self, key: usize) -> &mut E {
         &mut self.entries[key].entry
     }

@@ -103,6 +103,17 @@ fn the_engine_does_not_grow() {
     assert!(code <= 34_500, "the engine has {code} lines of code");
 }
 
+/// `src/engine/mod.rs` says when the attribute is used. A further one has to lower a count of instructions.
+#[test]
+fn the_engine_forces_no_more_inlining() {
+    let is_counted =
+        |file: &File| ["src/engine/", "src/sync/"].iter().any(|it| file.path.starts_with(it));
+    let files: Vec<File> = files().into_iter().filter(is_counted).collect();
+    let lines = files.iter().flat_map(|file| file.text.lines());
+    let forced = lines.filter(|line| line.contains("inline(always)") && !is_comment(line)).count();
+    assert!(forced <= 183, "the engine and `sync` have {forced} `inline(always)`");
+}
+
 /// Returns the type of a line such as `impl<T: Send> Trait<T> for Type<T> {`.
 fn implemented_type(line: &str) -> Option<String> {
     let mut depth = 0;

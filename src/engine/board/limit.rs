@@ -83,7 +83,7 @@ impl Limit {
     }
 
     /// Sets the limit for a stamp that was announced before a fence. False if the lane or the clock has closed.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn set_for_stamp(&self, clock: &ClockCell, is_open: impl Fn() -> bool) -> bool {
         self.load() & (SET | LIFTING) == SET || self.set_anew(clock, is_open)
     }
@@ -112,14 +112,14 @@ impl Limit {
     }
 
     /// Raises the limit to `seq`, up to which all stamps are handed out. The caller knows of a later one.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn raise(&self, seq: u64) {
         // Release: pairs with `load`.
         self.0.swap(set_at(seq), ord!("limit.raise", Release));
     }
 
     /// Raises the limit to `seq`, up to which all stamps are handed out. Then lifts it, unless there is a later stamp.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn lift_unless(&self, seq: u64, nth: u32, has_stamps: impl FnOnce() -> bool) {
         let lifting = set_at(seq) | LIFTING;
         // Release: pairs with `load`.

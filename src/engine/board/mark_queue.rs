@@ -38,7 +38,7 @@ impl<const LINK: usize> Chain<LINK> {
     }
 
     /// Removes the oldest mark. Most passes have none, and only pay for the check.
-    #[cfg_attr(not(debug_assertions), inline(always))]
+    #[inline]
     pub(crate) fn pop(&mut self) -> Option<Arc<Mark>> {
         if self.is_empty() { None } else { self.unlink_first() }
     }

@@ -57,7 +57,7 @@ pub(super) struct OpenLane {
 }
 
 impl OpenLanes {
-    #[inline(always)]
+    #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.lanes.is_empty()
     }
@@ -96,7 +96,7 @@ impl OpenLanes {
 
     /// Reads where the stamps of each lane end. That covers each stamp up to a number that the caller has claimed or
     /// read before. Each read takes a cache line from a writer, so the rest of the look relies on this one.
-    #[inline(always)]
+    #[inline]
     pub(super) fn begin_look(&mut self) {
         let count = self.lanes.len();
         for lane in &mut self.lanes {
@@ -114,7 +114,7 @@ impl OpenLanes {
     }
 
     /// Ends a look. Closes the lanes that have ended or have been silent, and forgets all closed ones.
-    #[inline(always)]
+    #[inline]
     pub(super) fn finish_look(&mut self) {
         if std::mem::take(&mut self.may_free_cells) && !self.keeps_rings {
             self.free_cells();
@@ -125,25 +125,25 @@ impl OpenLanes {
     }
 
     /// Whether the last look has found stamps that are not handed out.
-    #[inline(always)]
+    #[inline]
     pub(super) fn have_stamps(&self) -> bool {
         self.lanes.iter().any(OpenLane::has_stamps)
     }
 
     /// Whether a lane has such a stamp now.
-    #[inline(always)]
+    #[inline]
     pub(super) fn find_stamps(&self) -> bool {
         self.lanes.iter().any(|lane| lane.state.has_stamps())
     }
 
     /// Returns the holder's side of a lane, if the lane has exactly one stamp that is not handed out.
-    #[inline(always)]
+    #[inline]
     pub(super) fn with_one_stamp(&self, state: &LaneState) -> Option<&OpenLane> {
         state.has_one_stamp().then(|| self.lanes.iter().find(|lane| lane.is(state)))?
     }
 
     /// Whether another lane than this one has a stamp now.
-    #[inline(always)]
+    #[inline]
     pub(super) fn find_other_stamps(&self, own: &LaneState) -> bool {
         self.lanes.iter().any(|lane| !lane.is(own) && lane.state.has_stamps())
     }
@@ -287,7 +287,7 @@ impl OpenLanes {
 }
 
 impl OpenLane {
-    #[inline(always)]
+    #[inline]
     pub(super) fn is(&self, state: &LaneState) -> bool {
         std::ptr::eq(&*self.state, state)
     }
@@ -312,12 +312,12 @@ impl OpenLane {
     }
 
     /// Begins to read the stamps that the last look has found.
-    #[inline(always)]
+    #[inline]
     fn stamps<'a>(&'a self, clock: &'a ClockCell) -> Stamps<'a> {
         self.state.stamps(&self.cells, self.stamps_end, clock)
     }
 
-    #[inline(always)]
+    #[inline]
     fn has_stamps(&self) -> bool {
         self.stamps_end > self.state.assigned_relaxed()
     }
@@ -329,7 +329,7 @@ impl OpenLane {
 
 impl Dispatcher {
     /// Whether writers may claim numbers for this shard, also while it is held.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn has_open_lanes(&self) -> bool {
         self.sequencer.has_open_lanes()
     }

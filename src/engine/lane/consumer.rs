@@ -134,7 +134,7 @@ impl<T> Consumer<T> {
     }
 
     /// A run can go on in the next piece. Not for a member.
-    #[inline(always)]
+    #[inline]
     fn leave_ended_piece(&mut self) {
         if self.head >= self.movable && self.has_more() {
             self.enter_piece();
@@ -236,7 +236,7 @@ impl<T> Consumer<T> {
 
     /// Begins a part of a batch: at most `max` granted messages, and a quarter of the lane. Returns how many. The
     /// caller [frees their slots](Self::release_slots) afterwards, also after a panic.
-    #[cfg_attr(not(debug_assertions), inline(always))]
+    #[inline]
     fn begin_chunk(&mut self, max: u64) -> u64 {
         self.owes_slots = true;
         let end = if self.is_member() {
@@ -315,7 +315,7 @@ impl<T> Consumer<T> {
 
     /// Whether the consumer has lanes or slots to [free](Self::release_slots), or [skipped](Self::take_missed)
     /// messages.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn is_unsettled(&self) -> bool {
         self.owes_release() | (self.missed != 0)
     }
@@ -335,7 +335,7 @@ impl<T> Consumer<T> {
 struct DropGuard<'a, T>(&'a Slot<T>);
 
 impl<T> Drop for DropGuard<'_, T> {
-    #[inline(always)]
+    #[inline]
     fn drop(&mut self) {
         // SAFETY: as in `pop_moved`: the message counts as read, and this guard is the only one for its slot.
         drop(unsafe { read_slot(self.0) });
@@ -412,13 +412,13 @@ impl<T> Consumer<T> {
     pub(crate) const SLOT_LEN: u64 = size_of::<Slot<T>>() as u64;
 
     /// Returns the cursor, if this is a member.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn cursor(&self) -> Option<&Arc<Cursor>> {
         self.cursor.as_ref()
     }
 
     /// Allows a member to read its next run (I2). The last one is consumed.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn grant_broadcasts(&mut self, run: Run) {
         debug_assert!(!self.has_more(), "each run has its own slots");
         self.cursor.as_ref().inspect(|cursor| cursor.note_thread());
@@ -427,13 +427,13 @@ impl<T> Consumer<T> {
     }
 
     /// Whether the consumer reads the lanes of a group.
-    #[inline(always)]
+    #[inline]
     fn is_member(&self) -> bool {
         self.cursor.is_some()
     }
 
     /// Marks the cursor as reading. False if the member was removed, or has lost the message.
-    #[inline(always)]
+    #[inline]
     fn begin_reading(&mut self) -> bool {
         let may_read = self.cursor.as_ref().is_some_and(|cursor| cursor.begin_read(self.head));
         if !may_read {
@@ -443,7 +443,7 @@ impl<T> Consumer<T> {
     }
 
     /// Publishes the member's head, which ends its reading.
-    #[inline(always)]
+    #[inline]
     fn advance_cursor(&mut self) {
         let Some(cursor) = &self.cursor else { return };
         cursor.advance(self.head);
@@ -587,7 +587,7 @@ impl<T> Consumer<T> {
 }
 
 impl<T> LaneRef<T> {
-    #[inline(always)]
+    #[inline]
     fn clone_fn(&self) -> fn(&T) -> T {
         self.clone.expect("a cursor is of a lane with members")
     }
@@ -669,7 +669,7 @@ impl<T> Consumer<T> {
     }
 
     /// Has the processor fetch a later message than the one at `position`.
-    #[inline(always)]
+    #[inline]
     fn prefetch_ahead(&self, position: u64) {
         if position + Self::SLOTS_AHEAD < self.movable {
             self.lane.prefetch(position + Self::SLOTS_AHEAD);
@@ -677,7 +677,7 @@ impl<T> Consumer<T> {
     }
 
     /// Has the processor fetch messages that follow the next `len`, from where the last call has stopped.
-    #[inline(always)]
+    #[inline]
     fn prefetch_after_chunk(&self, len: u64) {
         let mut position = self.head + len.max(Self::SLOTS_AHEAD);
         let end = self.movable.min(self.head + len + Self::SLOTS_AHEAD);

@@ -74,7 +74,7 @@ impl ExplicitSeqs {
     }
 
     /// Looks the ring up once, for a loop that reads [sequence numbers](Self::seq).
-    #[inline(always)]
+    #[inline]
     fn by_position(&self) -> impl Fn(u64) -> u64 + '_ {
         let seqs = &**self.seqs.get().expect("a sequence number is written before it is published");
         // Relaxed: acquired with the tail.

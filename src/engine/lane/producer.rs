@@ -108,13 +108,13 @@ impl<T> Producer<T> {
     }
 
     /// [Pushes](Self::push) a message if the engine is open, and no look is due. Returns the message otherwise.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn push_if_known_free(&mut self, value: T) -> Result<(), T> {
         if self.closing.is_set() || self.is_unheard() { Err(value) } else { self.write(value) }
     }
 
     /// [Pushes](Self::push) a message into a slot that is known to be free. The caller has found the engine open.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn push_admitted(&mut self, value: T) -> Result<(), T> {
         if self.tail >= self.look_at && self.tail < self.limit {
             self.read_head();
@@ -127,7 +127,7 @@ impl<T> Producer<T> {
         if self.closing.is_set() { Err(value) } else { self.push_admitted(value) }
     }
 
-    #[inline(always)]
+    #[inline]
     fn write(&mut self, value: T) -> Result<(), T> {
         let tail = self.tail;
         if tail >= self.look_at {
@@ -172,13 +172,13 @@ impl<T> Producer<T> {
     }
 
     /// Has the processor fetch the slot of the next message.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn prefetch(&self) {
         self.lane.prefetch(self.tail);
     }
 
     /// [Fetches a later slot](Self::prefetch_to_write) for a stamped send, unless its push has done that.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn prefetch_for_stamp(&self) {
         if size_of::<T>() < LARGE_MESSAGE_LEN {
             self.prefetch_to_write();
@@ -187,7 +187,7 @@ impl<T> Producer<T> {
 
     /// Has the processor fetch a later slot for writing, if that is free. A locked instruction waits for the stores
     /// before it, and so does a load that spans two fresh stores, as the move of the next message often does.
-    #[inline(always)]
+    #[inline]
     fn prefetch_to_write(&self) {
         let ahead = const {
             WRITE_AHEAD_LEN.div_ceil(if size_of::<T>() == 0 { 1 } else { size_of::<T>() })
@@ -254,13 +254,13 @@ impl<T> Producer<T> {
         self.may_push() || self.find_free_slot()
     }
 
-    #[inline(always)]
+    #[inline]
     fn may_push(&self) -> bool {
         !self.is_look_due(1) && !self.closing.is_set()
     }
 
     /// Whether the producer should look before it writes so many messages.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn is_look_due(&self, messages: u64) -> bool {
         self.tail + messages > self.look_at || self.is_unheard()
     }
@@ -411,13 +411,13 @@ impl<T> Producer<T> {
         head.map_or(0, |head| self.tail.saturating_sub(head))
     }
 
-    #[inline(always)]
+    #[inline]
     fn group_that_drops_early(&self) -> Option<&GroupEnd> {
         self.group.as_deref().filter(|group| needs_drop::<T>() && group.drops_early)
     }
 
     /// Whether the last message has to be dropped before the next one, since the group has no member.
-    #[inline(always)]
+    #[inline]
     fn is_unheard(&self) -> bool {
         self.group_that_drops_early()
             .is_some_and(|it| it.lane.backlog.current_members() == 0 && it.looked_at != self.tail)
@@ -454,7 +454,7 @@ impl<T> Producer<T> {
     }
 
     /// Has the next look come within a few messages, if it has old messages to drop.
-    #[inline(always)]
+    #[inline]
     fn look_sooner_for_destructors(&mut self) {
         if let Some(group) = self.group_that_drops_early() {
             let sends =

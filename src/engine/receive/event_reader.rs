@@ -55,7 +55,7 @@ impl<T: Send + 'static> EventReader<T> {
         self.last_seq
     }
 
-    #[inline(always)]
+    #[inline]
     pub(super) fn is_closed(&self) -> bool {
         self.runs.inbox().is_closed() | self.shard.is_poisoned() | self.last_notice.is_some()
     }
@@ -81,7 +81,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// [Takes](Self::take_plain) the next message of a run that most likely has gaps.
-    #[inline(always)]
+    #[inline]
     pub(super) fn take_among_gaps(&mut self) -> Option<(Seq, T)> {
         let message =
             if self.dependencies.is_none() { self.runs.take_among_gaps()? } else { return None };
@@ -255,7 +255,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Returns how many of the next `max` messages the caller may take, which it has to do at once. It has found one.
-    #[inline(always)]
+    #[inline]
     pub(super) fn count_to_take(&mut self, max: usize) -> usize {
         match &self.dependencies {
             Some(dependencies) if dependencies.may_drop_messages() => self.drop_unwanted(max),
@@ -384,7 +384,7 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         }
     }
 
-    #[inline(always)]
+    #[inline]
     fn is_gathering(&self) -> bool {
         self.runs.is_gathering()
     }
@@ -482,7 +482,7 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         self.dependencies.as_deref_mut().into_iter().for_each(each);
     }
 
-    #[inline(always)]
+    #[inline]
     fn pause_if_due(&mut self) {
         self.runs.pause_if_due();
     }
@@ -532,7 +532,7 @@ pub(super) enum Glance {
 
 impl<T: Send + 'static> EventReader<T> {
     /// The first question of each plain call that has found no message to move out of its run.
-    #[inline(always)]
+    #[inline]
     pub(super) fn glance(&self) -> Glance {
         if self.runs.has_more() {
             Glance::InRun
@@ -565,7 +565,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Takes the next message if it is a single one of another lane. None if the call needs the look.
-    #[inline(always)]
+    #[inline]
     pub(super) fn take_other_single(&mut self) -> Option<(Seq, T)> {
         let Self { runs, dependencies: None, .. } = self else { return None };
         if !runs.is_one_by_one() || runs.has_one_lane() || runs.has_more() {
@@ -624,7 +624,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Whether the receiver is a member that waits for broadcasts which their writers number.
-    #[inline(always)]
+    #[inline]
     pub(super) fn waits_for_broadcasts(&self) -> bool {
         self.runs.is_between_broadcasts()
             && !self.runs.is_gathering()

@@ -484,7 +484,7 @@ impl Waiter {
     }
 
     /// Counts a `try_` call that has found nothing without a pass. False if the call has to sweep.
-    #[inline(always)]
+    #[inline]
     pub(super) fn count_empty_try(&mut self) -> bool {
         self.empty_tries += 1;
         self.empty_tries < EMPTY_TRIES_PER_SWEEP
@@ -662,7 +662,7 @@ impl<S: Receiving> Drop for WaitGuard<'_, S> {
 
 impl Waiter {
     /// Polls for the next message.
-    #[inline(always)]
+    #[inline]
     pub(super) fn poll_message<R: Reader>(
         &mut self,
         reader: &mut R,
@@ -693,7 +693,7 @@ impl Waiter {
     }
 
     /// Ends a poll that has found a message by itself.
-    #[inline(always)]
+    #[inline]
     pub(super) fn finish_poll<M>(&mut self, message: M) -> Poll<Result<M, RecvError>> {
         self.task_wait.finish();
         self.budget.record(Poll::Ready(Ok(message)))

@@ -66,7 +66,7 @@ impl Doorbell {
     }
 
     /// For the receiver: whether it is certain that the bit of a key is set.
-    #[inline(always)]
+    #[inline]
     pub(super) fn has(&self, key: u32) -> bool {
         // Relaxed: only the caller clears bits.
         key < DOORBELL_KEYS && self.word.load(Relaxed) & 1 << key != 0
@@ -116,12 +116,12 @@ impl RungKeys {
         self.polled = key.filter(|&key| key < DOORBELL_KEYS).map_or(0, |key| 1 << key);
     }
 
-    #[inline(always)]
+    #[inline]
     pub(super) fn is_polled(&self, key: u32) -> bool {
         self.polled == 1 << key.min(DOORBELL_KEYS)
     }
 
-    #[inline(always)]
+    #[inline]
     pub(super) fn add(&mut self, key: u32) {
         if key >= DOORBELL_KEYS {
             self.high.push(key);

@@ -176,7 +176,7 @@ impl SeqWaiters {
     }
 
     /// Returns the lowest number that a waiter needs, and that will be reached. Meaningful after a fence.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn least(&self) -> Option<u64> {
         // Relaxed: the barriers of both sides order it.
         Some(self.least.load(Relaxed)).filter(|&least| least < NEVER)

@@ -73,7 +73,7 @@ impl Budget {
         result
     }
 
-    #[inline(always)]
+    #[inline]
     fn spend_down_to(&mut self, left: u32) {
         self.left = left;
         if tokio_budget::EXISTS {

@@ -7,13 +7,13 @@ use tokio::task::coop::{self, RestoreOnPending};
 pub(super) const EXISTS: bool = true;
 
 /// Whether the caller is a task of tokio that has to yield.
-#[inline(always)]
+#[inline]
 pub(super) fn is_spent() -> bool {
     !coop::has_budget_remaining()
 }
 
 /// Uses up a unit, if there is one.
-#[inline(always)]
+#[inline]
 pub(super) fn spend() {
     if let Some(unit) = borrow_unit() {
         keep(unit);
@@ -39,7 +39,7 @@ pub(super) fn is_in_force() -> bool {
 }
 
 /// Takes a unit. Dropping the result restores the budget to what it was before.
-#[inline(always)]
+#[inline]
 fn borrow_unit() -> Option<RestoreOnPending> {
     // Without a unit, tokio would put the waker on a list.
     if is_spent() {
@@ -51,7 +51,7 @@ fn borrow_unit() -> Option<RestoreOnPending> {
     }
 }
 
-#[inline(always)]
+#[inline]
 fn keep(unit: RestoreOnPending) {
     unit.made_progress();
     // Its destructor has nothing left to do, and is not inlined.

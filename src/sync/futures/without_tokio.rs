@@ -2,15 +2,15 @@
 
 pub(super) const EXISTS: bool = false;
 
-#[inline(always)]
+#[inline]
 pub(super) fn is_spent() -> bool {
     false
 }
 
-#[inline(always)]
+#[inline]
 pub(super) fn spend() {}
 
-#[inline(always)]
+#[inline]
 pub(super) fn is_in_force() -> bool {
     false
 }

@@ -570,7 +570,7 @@ impl Shard {
 // It announces nothing, so no publisher has to wake it, and no barrier is needed. It neither yields nor sweeps.
 
 /// Spins for as long as `is_empty`, which has to be as cheap as a few loads, and false once the engine is closed.
-#[inline(always)]
+#[inline]
 pub(crate) fn spin_while(is_empty: impl Fn() -> bool) {
     while is_empty() {
         pause();
@@ -743,7 +743,7 @@ impl Shard {
     }
 
     /// Whether tasks of several threads wait in this engine. Most likely, these threads belong to one executor.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn has_many_threads(&self) -> bool {
         // Relaxed: a hint.
         self.engine.polling_thread.load(Relaxed) == MANY_THREADS || self.is_polled_elsewhere()

@@ -72,7 +72,7 @@ impl Records {
     }
 
     /// Appends a run. It can become a part of the last record if it `follows` a message of its own lane.
-    #[inline(always)]
+    #[inline]
     pub(super) fn push(&mut self, lane: usize, run: Run, follows: bool) {
         let (index, last_seq) = (self.end, run.first_seq + u64::from(run.len - 1));
         (self.end, self.last_seq) = (index + u64::from(run.len), last_seq);

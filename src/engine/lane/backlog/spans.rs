@@ -51,7 +51,7 @@ impl Spans {
     }
 
     /// Adds the lane's next messages. True if they follow a message of this lane that is kept.
-    #[inline(always)]
+    #[inline]
     pub(super) fn push(&mut self, index: u64, len: u64) -> bool {
         let follows = self.end_index == index && !self.queue.is_empty();
         if !follows {

@@ -31,13 +31,13 @@ impl Run {
     }
 
     /// The sequence numbers are `first_seq` plus the positions of these bits. 0 if they are adjacent.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn mask(&self) -> u64 {
         if self.is_broadcast { 0 } else { self.detail }
     }
 
     /// Returns the sequence number of the last message. None if the run has no message.
-    #[inline(always)]
+    #[inline]
     pub(super) fn last_seq(&self) -> Option<u64> {
         let span = match self.mask() {
             0 => u64::from(self.len),

@@ -80,7 +80,7 @@ impl Unhandled {
     }
 
     /// Changes the jobs and their workers, and then wakes the waiters of the jobs that have ended. True if one has.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn change(&self, change: impl FnOnce(&mut OpenJobs, &mut Workers)) -> bool {
         let mut notes = self.notes.lock();
         let Notes { jobs, workers } = &mut *notes;

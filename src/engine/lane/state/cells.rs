@@ -104,19 +104,19 @@ impl Cells {
 
     /// Whether a backlog has made the ring so long that a silent lane must not keep it. Its later rings are long, too.
     /// A prefaulted lane keeps its only ring.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn is_long(&self) -> bool {
         self.is_long
     }
 
     /// Returns the ring that has the cell of a position: this one, or a later one.
-    #[inline(always)]
+    #[inline]
     pub(super) fn ring_of(self: &Arc<Self>, position: u64) -> &Arc<Self> {
         self.later_ring_of(position).unwrap_or(self)
     }
 
     /// Returns the ring that has the cell of a position, unless that is this one.
-    #[inline(always)]
+    #[inline]
     pub(super) fn later_ring_of(&self, position: u64) -> Option<&Arc<Self>> {
         let mut cells = self.next.get().filter(|next| next.start <= position)?;
         while let Some(next) = cells.next.get().filter(|next| next.start <= position) {
@@ -126,23 +126,23 @@ impl Cells {
     }
 
     /// Whether the writer has begun a larger ring.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn is_outgrown(&self) -> bool {
         self.next.get().is_some()
     }
 
     /// Returns where this ring ends, or `end` if that comes first.
-    #[inline(always)]
+    #[inline]
     fn end_or(&self, end: u64) -> u64 {
         self.next.get().map_or(end, |next| next.start.min(end))
     }
 
-    #[inline(always)]
+    #[inline]
     fn index(&self, position: u64) -> usize {
         index_of(position, &self.numbers)
     }
 
-    #[inline(always)]
+    #[inline]
     pub(super) fn cell(&self, position: u64) -> &SeqCell {
         &self.numbers[self.index(position)]
     }
@@ -165,7 +165,7 @@ impl Cells {
     }
 
     /// Notes in the first cell of a batch where that ends.
-    #[inline(always)]
+    #[inline]
     pub(super) fn set_batch(&self, positions: &Range<u64>) {
         self.cell(positions.start).set_before_claim(BATCH_END + positions.end);
     }
@@ -181,13 +181,13 @@ impl Cells {
     }
 }
 
-#[inline(always)]
+#[inline]
 fn index_of(position: u64, cells: &[SeqCell]) -> usize {
     position as usize & cells.len().wrapping_sub(1)
 }
 
 impl Stamp {
-    #[inline(always)]
+    #[inline]
     pub(crate) fn last(self) -> u64 {
         self.first + (self.len - 1)
     }
@@ -247,7 +247,7 @@ impl CellWriter {
     }
 
     /// Returns the address of the next stamp's cell, and has the processor fetch later ones.
-    #[inline(always)]
+    #[inline]
     pub(super) fn next_cell(&self, position: u64) -> *const SeqCell {
         let (first, mask) = (self.numbers.cast::<SeqCell>().as_ptr(), self.numbers.len() - 1);
         let cell = |position| first.wrapping_add(position as usize & mask).cast_const();
@@ -257,14 +257,14 @@ impl CellWriter {
     }
 
     /// Returns the address of the last ring.
-    #[inline(always)]
+    #[inline]
     pub(super) fn ring(&self) -> *const Cells {
         debug_assert!(self.ring.strong_count() > 0, "the holder has freed the ring");
         self.ring.as_ptr()
     }
 
     /// Whether the cell of a position is known to be free.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn is_free(&self, position: u64) -> bool {
         position < self.free_end
     }
@@ -294,7 +294,7 @@ impl CellWriter {
 
 impl<'a> Stamps<'a> {
     /// Begins to read at the start of `positions`. The message before that has the number `last`.
-    #[inline(always)]
+    #[inline]
     pub(super) fn new(
         cells: &'a Arc<Cells>,
         positions: Range<u64>,
@@ -325,7 +325,7 @@ impl<'a> Stamps<'a> {
     }
 
     /// Goes on behind the stamp that [`peek`](Self::peek) has found.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn pass(&mut self, stamp: Stamp) {
         (self.position, self.last) = (self.position + stamp.len, stamp.last());
     }
@@ -336,7 +336,7 @@ impl<'a> Stamps<'a> {
     }
 
     /// Has the processor fetch the cells, which are with the writer's core.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn prefetch(&self) {
         let mut position = self.position + CELLS_PER_LINE;
         while position < self.cells_end.min(self.position + CELLS_AHEAD) {
@@ -347,7 +347,7 @@ impl<'a> Stamps<'a> {
 
     /// Takes the stamp that [`peek`](Self::peek) has found, and those up to `until` that fit into one run with it. The
     /// run has no key yet.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn take_run(&mut self, first: Stamp, until: u64, may_have_gaps: bool) -> Run {
         let (start, first_seq) = (self.position, first.first);
         let next = |this: &Self, until| {

@@ -134,7 +134,7 @@ impl Jobs {
     }
 
     /// Ends the jobs that `find` names, unless they have ended before. It is told which.
-    #[inline(always)]
+    #[inline]
     fn end_each(
         &self,
         shard: &Shard,

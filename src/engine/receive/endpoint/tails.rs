@@ -56,7 +56,7 @@ impl Tails {
     }
 
     /// Copies the table if it has changed.
-    #[inline(always)]
+    #[inline]
     pub(in crate::engine::receive) fn update(&mut self, endpoint: &Endpoint) {
         if self.generation != endpoint.generation() {
             self.copy(endpoint);
@@ -150,7 +150,7 @@ impl Tails {
     }
 
     /// Returns the source of a lane: the lane itself, or the log of its outbox.
-    #[inline(always)]
+    #[inline]
     pub(in crate::engine::receive) fn source(&self, index: usize) -> &LaneState {
         let LaneSource { state, target_log } = &self.lanes[index].source;
         target_log.as_ref().map_or(state, |log| log.state())
@@ -195,12 +195,12 @@ impl Tails {
 }
 
 impl TailedLane {
-    #[inline(always)]
+    #[inline]
     fn is_ended_stream(&self) -> bool {
         self.stream.as_ref().is_some_and(|stream| stream.serial != self.source.state.stream())
     }
 
-    #[inline(always)]
+    #[inline]
     fn has_news(&mut self) -> bool {
         let state = &self.source.state;
         let tail = state.tail_word();

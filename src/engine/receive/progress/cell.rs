@@ -103,7 +103,7 @@ impl ProgressCell {
     }
 
     /// The receiver has handled everything up to `seq`, which never falls. Wakes the waiters that it concerns.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn publish(&self, seq: u64) {
         // Release: pairs with `handled`, whose caller sees what the receiver did with its messages.
         self.own.handled.store(seq, ord!("progress.handled.publish", Release));

@@ -295,13 +295,13 @@ impl<T: Send + 'static> SharedReceiver<T> {
     }
 
     /// Returns the call that a pending `next` of this handle has left in the queue.
-    #[inline(always)]
+    #[inline]
     fn stream_call(&self) -> Option<&Arc<RecvCall<T>>> {
         self.stream.as_ref()?.queued.as_ref()
     }
 
     /// Makes a call that comes before that of this handle's stream, which cannot be polled meanwhile.
-    #[inline(always)]
+    #[inline]
     fn overtake_stream(&self, kind: CallKind) -> Option<Arc<RecvCall<T>>> {
         self.queue.overtake(self.stream_call()?, kind)
     }
@@ -821,7 +821,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
     }
 
     /// Takes a message if that needs no wait: first the one that this handle's stream was offered.
-    #[inline(always)]
+    #[inline]
     fn take_at_once(&self) -> Option<(Seq, T)> {
         if let Some(stream) = self.stream_call() {
             if !stream.has_outcome() {

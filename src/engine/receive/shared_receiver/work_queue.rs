@@ -651,7 +651,8 @@ impl<T: Send + 'static> QueueState<T> {
 
     /// Takes a returned message for a new call, unless an earlier call waits for it.
     fn take_returned(&mut self) -> Option<(Seq, T)> {
-        let message = if self.calls.is_empty() { self.returned.pop_first()? } else { return None };
+        // Most often there is none. `pop_first` would be a call, also then.
+        let message = self.returned.first_entry().filter(|_| self.calls.is_empty())?.remove_entry();
         self.endpoint.pass_on();
         Some(message)
     }

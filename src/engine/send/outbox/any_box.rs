@@ -15,7 +15,7 @@ impl AnyBox {
     }
 
     /// Returns the value if it has this type.
-    #[inline(always)]
+    #[inline]
     pub(super) fn get_mut<V: Any>(&mut self) -> Option<&mut V> {
         let value = std::ptr::from_mut(&mut *self.value).cast::<V>();
         // SAFETY: `type_id` is the type of the value, which is borrowed mutably for as long as the result.

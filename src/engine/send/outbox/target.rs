@@ -140,7 +140,7 @@ impl TargetEntry {
 }
 
 /// Finds the lane to a target, if the target is valid.
-#[inline(always)]
+#[inline]
 pub(super) fn find_lane<T: Send + 'static>(
     targets: &mut [TargetEntry],
     target: Target<T>,

@@ -128,7 +128,7 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
     }
 
     /// Whether a send is known not to wait.
-    #[inline(always)]
+    #[inline]
     pub(super) fn is_known_free(&self) -> bool {
         *self.log_tail < *self.log_limit && self.lane.producer.free_slots() > 0
     }

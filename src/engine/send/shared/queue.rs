@@ -188,7 +188,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     /// Reads how far the receivers have come, unless the lane is known to have so many slots for a new call.
     ///
     /// The lock is released while the old messages of a broadcaster are dropped.
-    #[inline(always)]
+    #[inline]
     pub(super) fn look_for_slots<'a>(
         self: &'a Arc<Self>,
         mut state: Locked<'a, T>,
@@ -233,7 +233,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Adds a call to the queue, and releases the lock.
-    #[inline(always)]
+    #[inline]
     pub(super) fn enqueue(
         self: &Arc<Self>,
         mut state: Locked<'_, T>,
@@ -457,7 +457,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Whether a new call is likely to wait behind another one.
-    #[inline(always)]
+    #[inline]
     pub(super) fn seems_waited_for(&self) -> bool {
         self.is_waited_for.get() > 0
     }
@@ -523,7 +523,7 @@ impl<T: Send + 'static> SharedQueue<T> {
 }
 
 impl<T> From<Result<(), SendError<T>>> for Submitted<T> {
-    #[inline(always)]
+    #[inline]
     fn from(result: Result<(), SendError<T>>) -> Self {
         result.map_or_else(Self::Refused, |()| Self::Sent(None))
     }
@@ -586,7 +586,7 @@ pub(super) struct Locked<'a, T: Send + 'static> {
 struct FlushIfLeft<'a, T: Send + 'static>(Option<&'a Arc<SharedQueue<T>>>);
 
 impl<T: Send + 'static> SharedQueue<T> {
-    #[inline(always)]
+    #[inline]
     pub(super) fn lock(self: &Arc<Self>) -> Locked<'_, T> {
         Locked { state: self.state.lock(), flush: FlushIfLeft(Some(self)) }
     }
@@ -617,14 +617,14 @@ impl<T: Send + 'static> SharedQueue<T> {
 }
 
 impl<T: Send + 'static> Drop for Locked<'_, T> {
-    #[inline(always)]
+    #[inline]
     fn drop(&mut self) {
         self.flush.0.take_if(|_| !self.state.has_waiters());
     }
 }
 
 impl<T: Send + 'static> Drop for FlushIfLeft<'_, T> {
-    #[inline(always)]
+    #[inline]
     fn drop(&mut self) {
         if let Some(queue) = self.0 {
             queue.take_over_flush();
@@ -635,14 +635,14 @@ impl<T: Send + 'static> Drop for FlushIfLeft<'_, T> {
 impl<T: Send + 'static> Deref for Locked<'_, T> {
     type Target = QueueState<T>;
 
-    #[inline(always)]
+    #[inline]
     fn deref(&self) -> &QueueState<T> {
         &self.state
     }
 }
 
 impl<T: Send + 'static> DerefMut for Locked<'_, T> {
-    #[inline(always)]
+    #[inline]
     fn deref_mut(&mut self) -> &mut QueueState<T> {
         &mut self.state
     }
