@@ -499,9 +499,17 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         }
     }
 
+    /// Notes whether the call has looked for messages itself.
     #[inline]
     fn note(&mut self, phase: CallPhase) {
-        self.note_phase(phase);
+        match phase {
+            CallPhase::BatchBegins => self.runs.has_looked = false,
+            CallPhase::HasRunPass => self.runs.has_looked = true,
+            // Without steps, a wait often ends with the first of many messages, so that is no look.
+            CallPhase::Waits => {
+                self.runs.has_looked |= self.runs.runs_steps() && !self.runs.can_step_leave_lanes();
+            }
+        }
     }
 }
 
