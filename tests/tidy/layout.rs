@@ -100,7 +100,18 @@ fn the_engine_does_not_grow() {
     let lines = files.iter().flat_map(|file| file.text.lines());
     let code = lines.filter(|line| !line.trim().is_empty() && !is_comment(line)).count();
     assert!(files.len() <= 150, "the engine has {} files", files.len());
-    assert!(code <= 34_500, "the engine has {code} lines of code");
+    assert!(code <= 34_430, "the engine has {code} lines of code");
+}
+
+/// `src/engine/mod.rs` says when the attribute is used. A further one has to lower a count of instructions.
+#[test]
+fn the_engine_forces_no_more_inlining() {
+    let is_counted =
+        |file: &File| ["src/engine/", "src/sync/"].iter().any(|it| file.path.starts_with(it));
+    let files: Vec<File> = files().into_iter().filter(is_counted).collect();
+    let lines = files.iter().flat_map(|file| file.text.lines());
+    let forced = lines.filter(|line| line.contains("inline(always)") && !is_comment(line)).count();
+    assert!(forced <= 183, "the engine and `sync` have {forced} `inline(always)`");
 }
 
 /// Returns the type of a line such as `impl<T: Send> Trait<T> for Type<T> {`.
