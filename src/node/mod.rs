@@ -2,6 +2,8 @@
 //!
 //! <!-- For maintainers. Rustdoc shows the user's page instead.
 //!
+//! To follow a message, read the heads of `topic/mod.rs` and `link/mod.rs`. For a job, go on with `pool/mod.rs`.
+//!
 //! In reading order:
 //!
 //! | file | content |

@@ -12,14 +12,22 @@
 //!
 //! | | file | function |
 //! |---|---|---|
+//! | `Publisher::send` broadcasts into the topic's group. | `topic/publisher/call` | `send`, `offer`, `fill` |
 //! | The feeder copies a message from the pool's member of the group. | `feeder`, `work` | `feed`, `take_next` |
 //! | The pool admits the job within its limits. | `intake` | `add` |
 //! | The schedule assigns it to a worker, and wakes the task of that worker. | `schedule` | `assign` |
 //! | That task takes the job, and keeps it until it is finished. | `handle`, `in_flight` | `poll_news`, `hold` |
 //! | It sends the job over a [link](super::link), | `worker_link` | `push_jobs` |
 //! | or hands a copy to a worker of this node. | `local_worker` | `run` |
-//! | The worker's node reports the outcome. | `recalls` | `take_news` |
+//! | The worker's node decodes it into a lane of the worker. | `link/receive/arrivals` | `deliver`, `send_run` |
+//! | The worker has handled it, by default when it asks for the next job. | | [`Progress`] |
+//! | Its node turns that progress into an outcome, | `recalls`, `link/subscription/receipts` | `take_news` |
+//! | and writes that to the link's stream. | `link/receive/stream` | `exchange` |
+//! | The publisher's node reads the outcome. | `link/send`, `worker_link` | `hear`, `handle_data` |
 //! | The job is finished or repeated, and the worker has credit again. | `in_flight` | `handle_request`, `update` |
+//!
+//! `WorkerLink` is the link's `Source`, and `Recalls` its `Reception`. A link's `Request` is anything that the worker's
+//! node writes back, such as an outcome. It is not the request of a service.
 //!
 //! # Other files
 //!

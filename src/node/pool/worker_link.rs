@@ -1,4 +1,4 @@
-//! `WorkerLink`: the account of a link to a worker or a server on another node.
+//! `WorkerLink`: the publisher's end of a link to a worker or a server on another node.
 //!
 //! [`InFlight`] owns the jobs. The link turns them into bytes, and reads the outcomes.
 
