@@ -58,7 +58,7 @@ pub(crate) struct Tag {
     pub(crate) is_last_try: bool,
     /// The job is a request, and its link has found that nothing waits for the answer.
     pub(crate) is_abandoned: bool,
-    /// How often the job was [moved](super::Recall::Move) since it was added or repeated.
+    /// How often the job was [moved](super::schedule::Recall::Move) since it was added or repeated.
     pub(crate) moves: u8,
 }
 

@@ -53,7 +53,7 @@ pub(crate) struct Health {
     pub(crate) is_paused: bool,
     /// The jobs that it has not begun have reached `unhandled_max`. It gets none until it begins one.
     pub(crate) is_full: bool,
-    /// It may get the jobs again whose [delays](super::Retry) have ended by this time.
+    /// It may get the jobs again whose [delays](super::job::Retry) have ended by this time.
     pub(crate) retries_due: Tick,
     /// How many jobs it runs beyond their time limit. They use up its credit.
     pub(crate) overdue: usize,
