@@ -19,8 +19,8 @@ use crate::{Group, Receiver, RecvError, Seq};
 pub(crate) struct Retained<T: Message>(Mutex<Log<T>>);
 
 struct Log<T: Message> {
-    /// None if the topic retains nothing, or nothing any more.
-    recorder: Option<Receiver<T>>,
+    /// None if the topic retains nothing, or nothing any more. In a box, since most topics have none.
+    recorder: Option<Box<Receiver<T>>>,
     /// Of the task that records.
     waker: Option<Waker>,
     messages: VecDeque<(Seq, Arc<T>)>,
@@ -61,7 +61,7 @@ impl<T: Message> Retained<T> {
             let (recorder, _) = group.admit(format!("{name}, retained"), 0, options);
             // Its task may never run again, and no subscriber lacks a message because of that.
             recorder.address().set_internal();
-            recorder
+            Box::new(recorder)
         };
         Self(Mutex::new(Log {
             recorder: (messages_max > 0).then(admit),
@@ -152,7 +152,7 @@ impl<T: Message> Log<T> {
 
     /// Reads from the recorder, which clones the message. If that panics, the topic retains nothing any more.
     fn read<R>(&mut self, read: impl FnOnce(&mut Receiver<T>) -> R) -> Option<R> {
-        let recorder = self.recorder.as_mut()?;
+        let recorder = self.recorder.as_deref_mut()?;
         let found = catch_unwind(AssertUnwindSafe(|| read(recorder))).ok();
         if found.is_none() {
             self.recorder = None;
