@@ -501,9 +501,8 @@ impl Window {
         let wanted = (len + BlockHeader::BYTES).max(READ_BYTES) as u64;
         let wanted = (wanted.min(limit.saturating_sub(offset)) as usize).max(self.len);
         if self.buffer.len() < wanted {
-            let mut larger = vec![0; wanted];
-            larger[..self.len].copy_from_slice(&self.buffer[..self.len]);
-            self.buffer = larger;
+            // In place: the page faults of a new buffer cost more than a read.
+            self.buffer.resize(wanted, 0);
         }
         self.reads += 1;
         self.len += self.file.read(offset + self.len as u64, &mut self.buffer[self.len..wanted])?;
