@@ -162,12 +162,12 @@ impl OpenJobs {
     #[inline]
     pub(crate) fn end(&mut self, seq: u64, is_lost: bool) -> Option<bool> {
         let is_ahead = self.oldest()? != seq;
-        if is_ahead {
+        if !is_ahead {
+            self.list.pop_front();
+        } else if self.list.pop_back_if(|newest| *newest == (seq, true)).is_none() {
             let place = self.find(seq)?;
             self.list[place].1 = false;
             self.stale += 1;
-        } else {
-            self.list.pop_front();
         }
         if self.stale > 0 || self.list.capacity() > ENTRIES_KEPT {
             self.tidy();
@@ -240,6 +240,7 @@ impl Inbox {
     }
 
     /// Returns the notes, for the receiver.
+    #[inline]
     pub(crate) fn unhandled_or_new(&self) -> &Unhandled {
         self.unhandled.get_or_init(Box::default)
     }
