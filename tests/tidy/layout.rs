@@ -100,7 +100,7 @@ fn the_engine_does_not_grow() {
     let lines = files.iter().flat_map(|file| file.text.lines());
     let code = lines.filter(|line| !line.trim().is_empty() && !is_comment(line)).count();
     assert!(files.len() <= 150, "the engine has {} files", files.len());
-    assert!(code <= 34_430, "the engine has {code} lines of code");
+    assert!(code <= 34_429, "the engine has {code} lines of code");
 }
 
 /// `src/engine/mod.rs` says when the attribute is used. A further one has to lower a count of instructions.

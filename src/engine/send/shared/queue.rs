@@ -25,6 +25,9 @@ use crate::sync::{
     Arc, Count, LineAligned, SpinGuard, SpinLock, drop_catching, resume_panic, wake_task,
 };
 
+/// The demand for a lane whose calls have wanted more slots than it has. Its queue then seldom empties.
+const CROWDED: u64 = 2;
+
 /// A shared lane and its queue. See the [folder's documentation](super).
 ///
 /// At a full lane, the receiver and a sender take turns here for each message. So each part has cache lines of its
@@ -36,8 +39,8 @@ pub(super) struct SharedQueue<T: Send + 'static> {
     pub(super) capacity: u64,
     /// A thread has found `state` locked, and has left its flush to the holder.
     is_flush_left: AtomicBool,
-    /// 1 from the first call that is queued, until a flush has emptied the queue. A hint.
-    is_waited_for: Count,
+    /// 1 or [`CROWDED`] from the first call that is queued, until a flush has emptied the queue. A hint.
+    demand: Count,
     flushes: Flushes,
     state: LineAligned<SpinLock<QueueState<T>>>,
 }
@@ -83,8 +86,8 @@ impl<T: Send + 'static> SharedQueue<T> {
         lane.waits().announce_lock();
         let state = LineAligned(SpinLock::new(QueueState::new(owner)));
         let flushes = Flushes { served: AtomicU64::new(0), flusher: CombiningLock::new(()) };
-        let (is_flush_left, is_waited_for) = (AtomicBool::new(false), Count::default());
-        Arc::new(Self { shard, lane, capacity, state, flushes, is_flush_left, is_waited_for })
+        let (is_flush_left, demand) = (AtomicBool::new(false), Count::default());
+        Arc::new(Self { shard, lane, capacity, state, flushes, is_flush_left, demand })
     }
 
     #[inline]
@@ -137,11 +140,8 @@ impl<T: Send + 'static> SharedQueue<T> {
     #[inline(never)]
     fn look_and_stamp(self: &Arc<Self>, state: Locked<'_, T>, value: T) -> Submitted<T> {
         let mut state = self.look_for_slots(state, 1);
-        match state.push_if_admitted(value) {
-            Ok(()) => {
-                let stamped = state.publish_and_stamp();
-                self.finish_stamp(state, stamped)
-            }
+        match state.stamp_if_admitted(value) {
+            Ok(stamped) => self.finish_stamp(state, stamped),
             Err(value) => self.look_and_submit(state, value, true),
         }
     }
@@ -243,9 +243,12 @@ impl<T: Send + 'static> SharedQueue<T> {
     ) -> Place {
         let (is_first, is_lane_full) = (state.is_idle(), state.is_lane_full(request.slots()));
         let number = state.enqueue(request, needs_seq, waker);
+        let demand = if state.reserved + state.waiting() > self.capacity { CROWDED } else { 1 };
+        if demand > self.demand.get() {
+            self.demand.set(demand);
+        }
         // The flush for an earlier call goes on with this one.
         if is_first {
-            self.is_waited_for.set(1);
             self.flush(Some(state));
         }
         Place { number, needs_seq, is_lane_full }
@@ -398,7 +401,7 @@ impl<T: Send + 'static> SharedQueue<T> {
             has_moved = true;
         }
         if state.is_idle() && self.seems_waited_for() {
-            self.is_waited_for.set(0);
+            self.demand.set(0);
         }
         // The waker would keep the queue alive.
         Shard::remove_waker(parker);
@@ -459,7 +462,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     /// Whether a new call is likely to wait behind another one.
     #[inline]
     pub(super) fn seems_waited_for(&self) -> bool {
-        self.is_waited_for.get() > 0
+        self.demand.get() > 0
     }
 
     /// Whether a call has its outcome.
@@ -515,9 +518,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         drop((owner, calls));
         drop_all_catching(outcomes);
         let mut panic = None;
-        for value in values {
-            drop_catching(value, &mut panic);
-        }
+        values.into_iter().for_each(|value| drop_catching(value, &mut panic));
         resume_panic(panic);
     }
 }
@@ -589,6 +590,16 @@ impl<T: Send + 'static> SharedQueue<T> {
     #[inline]
     pub(super) fn lock(self: &Arc<Self>) -> Locked<'_, T> {
         Locked { state: self.state.lock(), flush: FlushIfLeft(Some(self)) }
+    }
+
+    /// Takes the lock for a task that is likely to wait. At a crowded lane, it leaves a held lock to its holder for
+    /// several messages. Otherwise two threads would pass the cache lines of the queue back and forth for each.
+    #[inline]
+    pub(super) fn lock_to_wait(self: &Arc<Self>) -> Locked<'_, T> {
+        if self.demand.get() == CROWDED {
+            self.state.pause_if_held();
+        }
+        self.lock()
     }
 
     /// Takes the lock for a flush. None if the holder of the lock flushes instead.

@@ -81,11 +81,8 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
         count: u64,
         waker: Option<Waker>,
     ) -> Self {
-        Self {
-            queue,
-            count,
-            place: Some(queue.enqueue(state, Request::Reserve(count), false, waker)),
-        }
+        let place = queue.enqueue(state, Request::Reserve(count), false, waker);
+        Self { queue, count, place: Some(place) }
     }
 
     /// Whether the task can park without a [poll](Self::poll), since it has entered the queue with its waker.
