@@ -502,6 +502,7 @@ impl Window {
         let wanted = (wanted.min(limit.saturating_sub(offset)) as usize).max(self.len);
         if self.buffer.len() < wanted {
             // In place: the page faults of a new buffer cost more than a read.
+            self.buffer.reserve_exact(wanted - self.buffer.len());
             self.buffer.resize(wanted, 0);
         }
         self.reads += 1;
