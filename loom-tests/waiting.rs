@@ -2,6 +2,7 @@
 
 use loom::thread;
 use mainspring::parts::{pass_each_shard, send_with_pass};
+use mainspring::{Engine, Receiver};
 
 use crate::harness::models;
 use crate::promises::engine;
@@ -17,6 +18,9 @@ models! {
     a_receiver_of_events_wakes_for_the_clock, 2, 10;
     what_was_sent_before_is_found, 2, 20;
     a_try_finds_what_the_passes_of_another_thread_hand_out, 3, 100;
+    a_batch_has_what_a_pass_has_missed, 3, 1000;
+    a_batch_has_what_a_pass_has_missed_on_a_new_lane, 3, 1000;
+    a_batch_has_what_a_pass_has_missed_in_an_outbox, 3, 1000;
 }
 
 /// Two messages; the receiver may park before each.
@@ -155,5 +159,42 @@ fn a_try_finds_what_the_passes_of_another_thread_hand_out() {
         (tx, rx)
     });
     pass_each_shard(&engine);
+    let _ends = receiver.join().unwrap();
+}
+
+fn a_batch_has_what_a_pass_has_missed() {
+    let engine = engine(4, 4);
+    let (mut tx, rx) = used_channel(&engine);
+    send_and_take_batch_beside_pass(&engine, move |value| tx.send(value).unwrap(), rx);
+}
+
+fn a_batch_has_what_a_pass_has_missed_on_a_new_lane() {
+    let engine = engine(4, 4);
+    let (mut tx, rx) = engine.channel();
+    send_and_take_batch_beside_pass(&engine, move |value| tx.send(value).unwrap(), rx);
+}
+
+fn a_batch_has_what_a_pass_has_missed_in_an_outbox() {
+    let engine = engine(4, 4);
+    let (mut outbox, mut rx) = (engine.outbox(), engine.receiver());
+    let target = outbox.add(&rx.address()).unwrap();
+    outbox.send(target, 0).unwrap();
+    rx.recv().unwrap();
+    send_and_take_batch_beside_pass(&engine, move |value| outbox.send(target, value).unwrap(), rx);
+}
+
+/// The pass can read the tail between the two sends, and hand out the first message while the batch waits.
+fn send_and_take_batch_beside_pass(
+    engine: &Engine,
+    mut send: impl FnMut(u64) + Send + 'static,
+    mut rx: Receiver<u64>,
+) {
+    let receiver = thread::spawn(move || {
+        send(1);
+        send(2);
+        assert_eq!(rx.handle_batch(9, |_, _| ()), Ok(2));
+        (send, rx)
+    });
+    pass_each_shard(engine);
     let _ends = receiver.join().unwrap();
 }

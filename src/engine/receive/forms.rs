@@ -520,16 +520,23 @@ impl Waiter {
         deadline: Option<Deadline>,
     ) -> Result<(), RecvTimeoutError> {
         reader.pause_if_due();
-        if reader.find_ready() { Ok(()) } else { self.wait_for_message(reader, deadline) }
+        match reader.look_unless_gathering() {
+            Look::Found => Ok(()),
+            look => self.wait_for_message(reader, look, deadline),
+        }
     }
 
     #[inline(never)]
     fn wait_for_message<R: Reader>(
         &self,
         reader: &mut R,
+        look: Look,
         deadline: Option<Deadline>,
     ) -> Result<(), RecvTimeoutError> {
-        reader.note(CallPhase::Waits);
+        // After another answer, the wait can end with the run of a pass that has missed the last messages (W2).
+        if look == Look::Nothing {
+            reader.note(CallPhase::Waits);
+        }
         if reader.spin()
             && let Some(next) = reader.find_message()
         {
