@@ -120,8 +120,8 @@ impl<T: Send + 'static> SharedQueue<T> {
     #[inline(always)]
     pub(super) fn submit(self: &Arc<Self>, value: T) -> Submitted<T> {
         let mut state = self.lock();
-        match state.publish_if_idle(value) {
-            Ok(flags) => self.finish_send(state, flags).into(),
+        match state.push_if_idle(value) {
+            Ok(()) => self.publish(state).into(),
             Err(value) => self.look_and_submit(state, value, false),
         }
     }
@@ -258,8 +258,8 @@ impl<T: Send + 'static> SharedQueue<T> {
     #[inline(always)]
     pub(super) fn try_send(self: &Arc<Self>, value: T) -> TriedSend<'_, T> {
         let mut state = self.lock();
-        match state.publish_if_idle(value) {
-            Ok(flags) => TriedSend::Done(self.finish_send(state, flags)),
+        match state.push_if_idle(value) {
+            Ok(()) => TriedSend::Done(self.publish(state)),
             Err(value) => self.look_and_try_send(state, value),
         }
     }
@@ -279,9 +279,19 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Publishes the one value that was pushed, and releases the lock.
-    #[inline]
+    #[inline(always)]
     pub(super) fn publish(&self, mut state: Locked<'_, T>) -> Result<(), SendError<T>> {
-        let (flags, deferred) = state.writer().expect("it has taken the value").publish_many(1);
+        let writer = state.writer().expect("it has taken the value");
+        if writer.stamps_each {
+            return self.publish_as_stamp(state);
+        }
+        let flags = writer.producer.publish();
+        self.finish_send(state, flags)
+    }
+
+    #[inline(never)]
+    fn publish_as_stamp(&self, mut state: Locked<'_, T>) -> Result<(), SendError<T>> {
+        let (flags, deferred) = state.writer().expect("it has taken the value").publish_in_order(1);
         let sent = self.finish_send(state, flags);
         self.shard.run_deferred(deferred);
         sent
