@@ -244,7 +244,8 @@ impl<T: Identity> Membership<T> {
     /// keys, those with the highest versions.
     ///
     /// Returns false, and sends nothing, if this member knows the same or a later version of the key: perhaps one from
-    /// before the process was started again. The time is a good version.
+    /// before the process was started again. The time is a good version. The result is also false if 256 other keys
+    /// have higher versions, or if this member has left.
     ///
     /// # Errors
     ///
