@@ -209,3 +209,22 @@ fn an_allotment_for_a_neighbour_limits_a_receiver_with_an_unread_message() {
     ];
     replay(setup, &ops);
 }
+
+/// Goal: a notice has a higher number than the join of its receiver. Method: by hand, one pass finds the join, the
+/// notice, and an earlier message that a new lane has to follow.
+#[test]
+fn a_notice_comes_after_the_join_of_its_receiver() {
+    let setup = Setup { capacity: 1, inbox: 1, callers: false, start: 0, settle: false, ending: 0 };
+    let receiver = Op::Receiver { boxed: false, capacity: 1, inbox: 1 };
+    let ops = [
+        receiver,
+        Op::Sender { rx: 0 },
+        Op::Send { tx: 0 },
+        Op::Clone { tx: 0 },
+        receiver,
+        Op::Notify { rx: 1 },
+        Op::Pass,
+        Op::TryRecv { rx: 1 },
+    ];
+    replay(setup, &ops);
+}

@@ -93,10 +93,9 @@ impl World {
         let before = std::mem::replace(&mut self.seen, now);
         assert!(self.seen >= before, "the clock went back");
         self.passes = passes;
-        let latest = if std::mem::take(&mut self.may_have_place) { now } else { before };
         for receiver in self.receivers.iter_mut().filter(|it| it.joined_at.is_none()) {
             let joined_at = receiver.end.as_ref().and_then(|end| end.joined_at()).unwrap_or(before);
-            assert!((before..=latest).contains(&joined_at), "a receiver joined at {joined_at}");
+            assert_eq!(joined_at, before, "a receiver joins before the pass assigns numbers");
             receiver.joined_at = Some(joined_at);
         }
         self.settle_marks();

@@ -25,8 +25,6 @@ pub(crate) struct World {
     pub(crate) has_allotment: bool,
     /// Since the last look, a sender has found its lane full, has asked for a number or a new lane, or was dropped.
     pub(crate) may_allot: bool,
-    /// Since the last pass, a sender may have left its place. That gets its numbers before a new receiver joins.
-    pub(crate) may_have_place: bool,
     /// Whether only the schedule runs passes.
     pub(crate) is_manual: bool,
     pub(crate) seen: u64,
@@ -152,7 +150,6 @@ impl World {
             short_ways: 0,
             has_allotment: false,
             may_allot: false,
-            may_have_place: false,
             is_manual: !setup.callers,
             seen: setup.start,
             receivers: Vec::new(),
@@ -239,7 +236,7 @@ impl World {
         let rx = self.lanes[self.senders[tx].lane].rx;
         let end = self.senders[tx].end.as_ref().unwrap().duplicate();
         // What the sender has sent comes before the messages of the new lane.
-        (self.may_allot, self.may_have_place) = (true, true);
+        self.may_allot = true;
         self.take_in_sender(end, rx);
     }
 
