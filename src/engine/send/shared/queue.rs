@@ -22,7 +22,8 @@ use crate::engine::wait::{CombiningLock, Deadline, Parker};
 use crate::sync::Ordering::Relaxed;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{
-    Arc, Count, LineAligned, SpinGuard, SpinLock, drop_catching, resume_panic, wake_task,
+    Arc, CROWDED_LOCK_PAUSES, Count, LineAligned, SpinGuard, SpinLock, drop_catching, resume_panic,
+    wake_task,
 };
 
 /// The demand for a lane whose calls have wanted more slots than it has. Its queue then seldom empties.
@@ -281,17 +282,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     /// Publishes the one value that was pushed, and releases the lock.
     #[inline(always)]
     pub(super) fn publish(&self, mut state: Locked<'_, T>) -> Result<(), SendError<T>> {
-        let writer = state.writer().expect("it has taken the value");
-        if writer.stamps_each {
-            return self.publish_as_stamp(state);
-        }
-        let flags = writer.producer.publish();
-        self.finish_send(state, flags)
-    }
-
-    #[inline(never)]
-    fn publish_as_stamp(&self, mut state: Locked<'_, T>) -> Result<(), SendError<T>> {
-        let (flags, deferred) = state.writer().expect("it has taken the value").publish_in_order(1);
+        let (flags, deferred) = state.writer().expect("it has taken the value").publish_many(1);
         let sent = self.finish_send(state, flags);
         self.shard.run_deferred(deferred);
         sent
@@ -599,7 +590,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     #[inline]
     pub(super) fn lock_to_wait(self: &Arc<Self>) -> Locked<'_, T> {
         if self.demand.get() == CROWDED {
-            self.state.pause_if_held();
+            self.state.pause_if_held(CROWDED_LOCK_PAUSES);
         }
         self.lock()
     }
