@@ -72,8 +72,8 @@ pub(super) struct Close<'a> {
     receivers: Vec<Arc<Endpoint>>,
     /// This round has waited, so the receivers that it has passed can have new messages.
     has_waited: bool,
-    /// Until when the close waits for each receiver that may be at work, by its id.
-    patience: BTreeMap<u64, Option<Deadline>>,
+    /// Until when the close waits for each [message in work](Endpoint::possible_work). A further message starts anew.
+    patience: BTreeMap<(u64, u64), Option<Deadline>>,
 }
 
 /// What the thread or task of a close does next.
@@ -191,26 +191,22 @@ impl<'a> Close<'a> {
             return true;
         };
         let earlier = std::mem::take(&mut self.patience);
-        let until = |id| earlier.get(&id).copied().unwrap_or_else(|| Deadline::after(patience));
-        let at_work = Endpoint::all(self.shard).into_iter().filter(|it| it.may_be_at_work());
-        self.patience = at_work.map(|receiver| (receiver.id, until(receiver.id))).collect();
-        self.patience.keys().all(|&id| !self.has_patience_for(id))
+        let until = |work| earlier.get(&work).copied().unwrap_or_else(|| Deadline::after(patience));
+        let in_work = Endpoint::all(self.shard).into_iter().filter_map(|it| it.possible_work());
+        self.patience = in_work.map(|work| (work, until(work))).collect();
+        self.patience.keys().all(|&work| !self.has_patience_for(work))
     }
 
-    fn has_patience_for(&self, receiver: u64) -> bool {
-        let is_over = |until: &Option<Deadline>| until.is_some_and(Deadline::has_passed);
-        QUIET_PATIENCE.is_some()
-            && !self.has_stopped_senders
-            && !self.patience.get(&receiver).is_some_and(is_over)
+    fn has_patience_for(&self, work: (u64, u64)) -> bool {
+        !self.patience.get(&work).copied().flatten().is_some_and(Deadline::has_passed)
     }
 
     /// Closes everything after a drain. None if another message has come meanwhile, and there is time for it.
     fn try_finish(&self, is_last: bool) -> Option<Closing> {
         let shard = self.shard;
-        let is_done = |receiver: &Arc<Endpoint>| {
-            receiver.is_drained()
-                && !(self.has_patience_for(receiver.id) && receiver.may_be_at_work())
-        };
+        let is_patient = QUIET_PATIENCE.is_some() && !self.has_stopped_senders;
+        let waits = |it: &Endpoint| it.possible_work().is_some_and(|it| self.has_patience_for(it));
+        let is_done = |it: &Arc<Endpoint>| it.is_drained() && !(is_patient && waits(it));
         let find_left = || {
             if Endpoint::all(shard).iter().all(is_done) {
                 return Some(Vec::new());

@@ -858,14 +858,14 @@ impl Endpoint {
         state.is_internal || self.held(state) == 0 && state.awaited_progress().is_none_or(is_done)
     }
 
-    /// Whether the receiver may still work on a message, of which no `Progress` tells: it has had one, and does not
-    /// wait for the next.
-    pub(crate) fn may_be_at_work(&self) -> bool {
+    /// Returns the message that the receiver may still work on, if no `Progress` tells and it does not wait for the
+    /// next: the receiver's id, and how many messages it has had.
+    pub(crate) fn possible_work(&self) -> Option<(u64, u64)> {
         let state = self.table.lock();
         let is_unawaited =
             !state.has_left && !state.is_internal && state.awaited_progress().is_none();
         let is_idle = self.is_lent.get() == 0 && self.inbox.parker().has_waiter();
-        is_unawaited && state.received() > 0 && !is_idle
+        (is_unawaited && !is_idle).then(|| (self.id, state.received())).filter(|it| it.1 > 0)
     }
 
     /// Whether the program holds a `Progress` of the receiver, and that has not handled all its messages.

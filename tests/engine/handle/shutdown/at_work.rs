@@ -54,6 +54,29 @@ fn the_result_of_the_last_request_is_received() {
 }
 
 #[test]
+fn each_message_of_a_worker_has_a_second_of_its_own() {
+    to_the_end(|| {
+        let engine = Engine::new();
+        let (mut sender, mut worker) = engine.channel();
+        sender.send(0).unwrap();
+        worker.recv().unwrap();
+        let mut closing = Box::pin(engine.close_when_quiet_async(LONG));
+        let (waker, _) = counter();
+        assert!(poll_once(&mut closing, &waker).is_pending());
+
+        // The second of the first message is over, but the worker has gone on to another one.
+        thread::sleep(Duration::from_millis(1100));
+        sender.send(1).unwrap();
+        worker.recv().unwrap();
+        assert!(poll_once(&mut closing, &waker).is_pending());
+        sender.send(2).unwrap();
+        worker.recv().unwrap();
+        drop(worker);
+        assert!(smol::future::block_on(closing).is_clean());
+    });
+}
+
+#[test]
 fn the_callers_own_receivers_cost_one_second_together() {
     to_the_end(|| {
         let engine = Engine::new();
