@@ -33,6 +33,8 @@ pub(super) struct EventReader<T> {
     pub(super) last_notice: Option<Box<LastNotice>>,
     /// The highest result of [`caught_up_to`](Self::caught_up_to).
     pub(super) caught_up: Seq,
+    /// `last_seq` before and after the last collected batch.
+    pub(super) batch: (Seq, Seq),
 }
 
 impl<T: Send + 'static> EventReader<T> {
@@ -45,6 +47,7 @@ impl<T: Send + 'static> EventReader<T> {
             runs,
             last_seq: Seq::ZERO,
             caught_up: Seq::ZERO,
+            batch: (Seq::ZERO, Seq::ZERO),
             last_clock_returned: false,
             dependencies,
             last_notice: None,

@@ -74,6 +74,18 @@ fn the_next_batch_finishes_only_the_one_before() {
 }
 
 #[test]
+fn a_progress_that_is_taken_after_a_batch_begins_before_it() {
+    let (mut sender, mut receiver) = Engine::new().channel();
+    (1..=5).for_each(|row| _ = sender.send_stamped(row).unwrap());
+    receiver.recv().unwrap();
+    receiver.recv_batch(3, &mut Vec::new()).unwrap();
+    let progress = receiver.progress();
+    assert_eq!(handled(&progress), 1);
+    receiver.recv().unwrap();
+    assert_eq!(handled(&progress), 4);
+}
+
+#[test]
 fn a_closure_finishes_each_message_so_that_a_pipeline_moves_within_a_batch() {
     let (mut receiver, progress) = five();
     receiver.handle_batch(9, |_, row| assert_eq!(handled(&progress), row as usize - 1)).unwrap();
