@@ -191,6 +191,19 @@ fn the_folder_of_a_bare_journal_is_refused_and_stays_as_it_is() {
 }
 
 #[test]
+fn a_bare_journal_does_not_open_the_folder_of_a_machine() {
+    for deposits in 0..2 {
+        let disk = Simulated::default();
+        let bank = open(&disk);
+        (0..deposits).for_each(|_| _ = bank.call(Input::Add(3)).unwrap());
+        bank.close().unwrap();
+        drop(bank);
+        assert_fails!(disk.folder().open("log/1", Raw), journal::Error::StateMachine { .. });
+        assert_eq!(balance(&open(&disk)), 3 * deposits);
+    }
+}
+
+#[test]
 fn a_fault_of_the_program_is_an_error_of_the_start() {
     let disk = Simulated::default();
     assert_fails!(

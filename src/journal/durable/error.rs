@@ -7,7 +7,7 @@ use crate::Seq;
 use crate::journal::error::Error as JournalError;
 
 /// The schema of a machine's journal begins with this. Its number is the version of the records.
-pub(super) const SCHEMA_PREFIX: &str = "durable/1:";
+pub(in crate::journal) const SCHEMA_PREFIX: &str = "durable/1:";
 
 pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
 

@@ -16,8 +16,9 @@ use crate::codec::message::Message;
 /// Each method runs again in a replay, and has to give the same result. So it must not read a clock, draw a random
 /// number, ask another service, or depend on a setting or on the order of a `HashMap`. Put such values into the input.
 ///
-/// A snapshot has the fields of the state by name, in CBOR. A field with `#[serde(skip)]` comes back as its default.
-/// Do not use `#[serde(untagged)]` for variants that look alike: they come back as the first one, unnoticed.
+/// The state, the events and the outputs of keyed calls are kept in CBOR, with their fields by name, and at most 512
+/// levels deep. A field with `#[serde(skip)]` comes back as its default. As with JSON, variants of an `untagged` enum
+/// that look alike come back as the first one. serde reads no 128-bit integer within `tag`, `untagged` or `flatten`.
 pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Names the types and the rules of this version, such as `seats/1`. It has at most 245 bytes.
     const SCHEMA: &str;

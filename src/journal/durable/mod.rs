@@ -30,7 +30,7 @@
     Builder::accept_difference, Builder::history, Builder::inputs, Builder::keep_all_history, Builder::skip, CallError,
     Context::emit, Durable::call, Durable::call_once, Durable::close, Durable::ended, Durable::events_after,
     Durable::read, Durable::read_stale, Durable::stats, Durable::submit, Durable::wait_for_role, Inputs::add_once,
-    Previous, Replay, Replay::open_at, StateMachine::on_gap, StateMachine::on_timer, TestMachine,
+    Previous, Replay, Replay::open_at, StateMachine, StateMachine::on_gap, StateMachine::on_timer, TestMachine,
 ))]
 #![cfg_attr(doc, doc = include_str!("../../../docs/durable.md"))]
 
@@ -64,6 +64,7 @@ mod tracker;
 mod watched;
 
 pub use builder::Builder;
+pub(super) use error::SCHEMA_PREFIX;
 pub use error::{CallError, Error, Refusal};
 pub use events::Events;
 pub use handle::Durable;

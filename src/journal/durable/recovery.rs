@@ -8,7 +8,7 @@ use super::step::{CallOf, step};
 use crate::base::log;
 use crate::codec::error::{Error as CodecError, catching};
 
-impl<M> Previous<M> {
+impl<M: StateMachine> Previous<M> {
     /// Names the machine `Old` by the function that converts its state.
     ///
     /// The function runs at each start and for each snapshot, until `M` has saved one. So it has to give the same
@@ -17,13 +17,43 @@ impl<M> Previous<M> {
     /// `M` cannot read an output or event with a field that its type lacks: a repeat fails as
     /// [`Applied`](super::CallError::Applied), and the event is [`Lost`](Error::Lost). So give a renamed field an
     /// `alias`, and keep a removed one with `#[serde(default, skip_serializing)]`.
+    ///
+    /// The two machines need different schemas, or the program does not build:
+    ///
+    /// ```compile_fail,E0080
+    /// # use mainspring::journal::durable::{Context, Previous, StateMachine};
+    /// # #[derive(serde::Serialize, serde::Deserialize)]
+    /// # struct Till<const UNIT: u32>(u32);
+    /// impl<const UNIT: u32> StateMachine for Till<UNIT> {
+    ///     const SCHEMA: &str = "till/1";
+    /// #   type Input = ();
+    /// #   type Output = ();
+    /// #   type Event = ();
+    /// #   fn apply(&mut self, (): (), _: &mut Context<Self>) {}
+    /// }
+    /// Previous::new(|euros: Till<100>| Till::<1>(euros.0 * 100));
+    /// ```
     pub fn new<Old: StateMachine>(convert: impl FnOnce(Old) -> M + 'static) -> Self {
+        const {
+            let is_new = !is_equal(Old::SCHEMA.as_bytes(), M::SCHEMA.as_bytes());
+            assert!(is_new, "a new version needs another `SCHEMA` than the previous one");
+        }
         Self(Box::new(|history| {
             let old = last_state::<Old>(history)?;
             history.tracker.note_upgrade();
             catching::<_, CodecError>(|| Ok(convert(old))).map_err(Error::of_program)
         }))
     }
+}
+
+/// `==` for constants.
+const fn is_equal(mut left: &[u8], mut right: &[u8]) -> bool {
+    while let ([a, left_rest @ ..], [b, right_rest @ ..]) = (left, right)
+        && *a == *b
+    {
+        (left, right) = (left_rest, right_rest);
+    }
+    left.is_empty() && right.is_empty()
 }
 
 /// Returns the state in front of the first record that `M` has to replay.

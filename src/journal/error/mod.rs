@@ -95,6 +95,11 @@ pub enum Error {
         /// The last number before these records.
         after: Seq,
     },
+    /// The journal belongs to a [`Durable`](super::durable::Durable), which could not open it after other records.
+    StateMachine {
+        /// The journal's directory.
+        folder: PathBuf,
+    },
     /// The name of a schema or of a codec is empty, or longer than 255 bytes.
     Name {
         /// The name.
@@ -281,6 +286,12 @@ impl fmt::Display for Error {
                 "the records after number {after} have the schema {found}, not {expected}; before a new \
                  schema starts, save a snapshot at the last record, with the old program or `Builder::save`"
             ),
+            Self::StateMachine { folder } => {
+                write!(
+                    f,
+                    "the journal {folder:?} belongs to a state machine, and takes no other records"
+                )
+            }
             Self::Name { name } => {
                 write!(f, "the name of a schema or codec needs 1 to 255 bytes: {name:?}")
             }
