@@ -8,6 +8,9 @@ use crate::Seq;
 /// The most bytes of an encoded message: 16 MiB.
 pub const RECORD_BYTES_MAX: usize = 16 << 20;
 
+/// The schema of a state machine's journal begins with this. Its number is the version of the records.
+pub(super) const MACHINE_PREFIX: &str = "durable/1:";
+
 /// A record with its sequence number and its time. Each reader of a journal gets the same entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry<T> {

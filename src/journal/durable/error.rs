@@ -4,10 +4,8 @@ use std::sync::Arc;
 use std::{error, fmt};
 
 use crate::Seq;
+use crate::journal::entry::MACHINE_PREFIX;
 use crate::journal::error::Error as JournalError;
-
-/// The schema of a machine's journal begins with this. Its number is the version of the records.
-pub(in crate::journal) const SCHEMA_PREFIX: &str = "durable/1:";
 
 pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
 
@@ -121,7 +119,7 @@ impl From<JournalError> for Error {
         let JournalError::OtherSchema { expected, found, .. } = &error else {
             return Self::Journal(error);
         };
-        match [expected, found].map(|it| it.name.strip_prefix(SCHEMA_PREFIX)) {
+        match [expected, found].map(|it| it.name.strip_prefix(MACHINE_PREFIX)) {
             [Some(expected), Some(found)] => {
                 Self::OtherMachine { expected: expected.into(), found: found.into() }
             }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::error::{Error, Result, SCHEMA_PREFIX};
+use super::error::{Error, Result};
 use super::settings::{Limits, Unsaved};
 use super::snapshot::Snapshot;
 use super::tracker::Tracker;
@@ -11,7 +11,7 @@ use crate::Seq;
 use crate::codec::message::Message;
 use crate::codec::named::Postcard;
 use crate::engine::now;
-use crate::journal::entry::Entry;
+use crate::journal::entry::{Entry, MACHINE_PREFIX};
 use crate::journal::error::Error as JournalError;
 use crate::journal::files::{Cursor, Folder};
 use crate::journal::raw::Raw;
@@ -21,7 +21,7 @@ use crate::journal::stream::Mirror;
 
 /// Returns the schema of a machine's journal.
 pub(super) fn journal_schema(machine: &str) -> String {
-    format!("{SCHEMA_PREFIX}{machine}")
+    format!("{MACHINE_PREFIX}{machine}")
 }
 
 /// Where records come from.
@@ -179,7 +179,7 @@ impl History {
 fn lack_of_snapshot(folder: &Folder) -> Result<Error> {
     let cursor = Cursor::open(folder.clone(), None, Seq::MAX)?;
     Ok(match folder.snapshots()?.first() {
-        _ if !cursor.schema().name.starts_with(SCHEMA_PREFIX) => Error::BareJournal,
+        _ if !cursor.schema().name.starts_with(MACHINE_PREFIX) => Error::BareJournal,
         Some(&first) => JournalError::Pruned { first }.into(),
         None => Error::Snapshot { seq: Seq::ZERO, cause: "the directory has no snapshot".into() },
     })

@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::board::Store;
-use super::error::{Error, Result, SCHEMA_PREFIX};
+use super::error::{Error, Result};
 use super::history::{History, Source, journal_schema};
 use super::hub::Hub;
 use super::inputs::{Inputs, MakeInputs};
@@ -24,6 +24,7 @@ use crate::base::log;
 use crate::codec::error::panic_message;
 use crate::codec::named::Postcard;
 use crate::journal::builder::Builder;
+use crate::journal::entry::MACHINE_PREFIX;
 use crate::journal::files::Folder;
 use crate::journal::handle::Journal;
 use crate::journal::stats::Stats;
@@ -142,7 +143,7 @@ impl<M: StateMachine> Keeper<M> {
         journal: &mut Builder<CallOf<M>>,
         followed: Option<History>,
     ) -> Result<History> {
-        if !journal.stored_schema().name.starts_with(SCHEMA_PREFIX) {
+        if !journal.stored_schema().name.starts_with(MACHINE_PREFIX) {
             return Err(Error::BareJournal);
         }
         let (folder, last) = (self.folder.clone(), journal.last());

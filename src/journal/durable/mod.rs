@@ -64,7 +64,6 @@ mod tracker;
 mod watched;
 
 pub use builder::Builder;
-pub(super) use error::SCHEMA_PREFIX;
 pub use error::{CallError, Error, Refusal};
 pub use events::Events;
 pub use handle::Durable;
