@@ -113,9 +113,13 @@ fn worst_delay(case: &Case) -> Result<Duration> {
     let subscribed = async { tokio::time::timeout(LIMIT, topic.wait_for_subscribers(2)).await };
     runtime.block_on(subscribed).map_err(Failure::set_up)?.map_err(Failure::set_up)?;
 
+    // The first send of a new node waits until each member has stated its subscriptions.
+    let mut publisher = topic.publisher();
+    publisher.send(Bytes::new()).map_err(Failure::set_up)?;
+    ticks.recv_timeout(LIMIT).map_err(Failure::set_up)?;
+
     neighbour.stop(case.stop)?;
     let began = Instant::now();
-    let publisher = topic.publisher();
     let publishing_thread = thread::spawn(move || publish(publisher, began));
     let worst = read(case, &mut ticks, &mut neighbour, began)?;
 
