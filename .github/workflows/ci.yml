@@ -43,7 +43,7 @@ jobs:
       - run: .ci/run
       # With --all, the results in .ci/results.txt do not count: they are from another machine.
       - name: Run the long checks that take minutes
-        run: .ci/long --all --verbose features targets package c browser benches perf large-cluster optimised asan user-model
+        run: .ci/long --all --verbose features targets package c browser benches perf large-cluster optimised asan tsan user-model
       - name: Suspend optimised calls, and race them
         run: MAINSPRING_SUSPENSIONS=40 cargo suspended && MAINSPRING_RACES=10 cargo races
 
