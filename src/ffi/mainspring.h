@@ -21,9 +21,9 @@
 #include <stdint.h>
 
 /* The version of this header. mainspring_version() returns that of the library. */
-#define MAINSPRING_VERSION "0.2.0"
+#define MAINSPRING_VERSION "0.3.0"
 #define MAINSPRING_VERSION_MAJOR 0
-#define MAINSPRING_VERSION_MINOR 2
+#define MAINSPRING_VERSION_MINOR 3
 #define MAINSPRING_VERSION_PATCH 0
 
 /* A later library may return further values of an enum. C++ allows that only if the enum has a fixed type. */
