@@ -40,7 +40,7 @@ use std::time::Duration;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Alive, CloseAttempt, Shard, TaskWait};
 use crate::engine::lane::LaneState;
-use crate::engine::receive::{Endpoint, Remainder};
+use crate::engine::receive::{Endpoint, MessageInWork, Remainder};
 use crate::engine::trace;
 use crate::engine::wait::{Deadline, Parker};
 use crate::sync::{Arc, QUIET_PATIENCE, Sleep, back_off, block_on, cooperative};
@@ -72,8 +72,8 @@ pub(super) struct Close<'a> {
     receivers: Vec<Arc<Endpoint>>,
     /// This round has waited, so the receivers that it has passed can have new messages.
     has_waited: bool,
-    /// Until when the close waits for each [message in work](Endpoint::possible_work). A further message starts anew.
-    patience: BTreeMap<(u64, u64), Option<Deadline>>,
+    /// Until when the close waits for each message in work. A further message of a receiver gets a new deadline.
+    patience: BTreeMap<MessageInWork, Option<Deadline>>,
 }
 
 /// What the thread or task of a close does next.
@@ -190,23 +190,31 @@ impl<'a> Close<'a> {
         let Some(patience) = QUIET_PATIENCE.filter(|_| !self.has_stopped_senders) else {
             return true;
         };
+
         let earlier = std::mem::take(&mut self.patience);
-        let until = |work| earlier.get(&work).copied().unwrap_or_else(|| Deadline::after(patience));
-        let in_work = Endpoint::all(self.shard).into_iter().filter_map(|it| it.possible_work());
-        self.patience = in_work.map(|work| (work, until(work))).collect();
-        self.patience.keys().all(|&work| !self.has_patience_for(work))
+        for receiver in Endpoint::all(self.shard) {
+            if let Some(message) = receiver.message_in_work() {
+                let until = earlier.get(&message).copied();
+                self.patience.insert(message, until.unwrap_or_else(|| Deadline::after(patience)));
+            }
+        }
+        self.patience.keys().all(|&message| !self.has_patience_for(message))
     }
 
-    fn has_patience_for(&self, work: (u64, u64)) -> bool {
-        !self.patience.get(&work).copied().flatten().is_some_and(Deadline::has_passed)
+    /// Whether the close still waits for this message before it stops the senders.
+    fn has_patience_for(&self, message: MessageInWork) -> bool {
+        let until = self.patience.get(&message).copied().flatten();
+        let is_over = until.is_some_and(Deadline::has_passed);
+        QUIET_PATIENCE.is_some() && !self.has_stopped_senders && !is_over
     }
 
     /// Closes everything after a drain. None if another message has come meanwhile, and there is time for it.
     fn try_finish(&self, is_last: bool) -> Option<Closing> {
         let shard = self.shard;
-        let is_patient = QUIET_PATIENCE.is_some() && !self.has_stopped_senders;
-        let waits = |it: &Endpoint| it.possible_work().is_some_and(|it| self.has_patience_for(it));
-        let is_done = |it: &Arc<Endpoint>| it.is_drained() && !(is_patient && waits(it));
+        let is_done = |receiver: &Arc<Endpoint>| {
+            receiver.is_drained()
+                && !receiver.message_in_work().is_some_and(|message| self.has_patience_for(message))
+        };
         let find_left = || {
             if Endpoint::all(shard).iter().all(is_done) {
                 return Some(Vec::new());

@@ -33,8 +33,15 @@ pub(super) struct EventReader<T> {
     pub(super) last_notice: Option<Box<LastNotice>>,
     /// The highest result of [`caught_up_to`](Self::caught_up_to).
     pub(super) caught_up: Seq,
-    /// `last_seq` before and after the last collected batch.
-    pub(super) batch: (Seq, Seq),
+    pub(super) last_batch: CollectedBatch,
+}
+
+/// Where a batch that the caller has collected into a `Vec` lies in the order.
+pub(super) struct CollectedBatch {
+    /// The sequence number of the event before the batch.
+    pub(super) preceding: Seq,
+    /// The sequence number of the batch's last message.
+    pub(super) last: Seq,
 }
 
 impl<T: Send + 'static> EventReader<T> {
@@ -47,10 +54,20 @@ impl<T: Send + 'static> EventReader<T> {
             runs,
             last_seq: Seq::ZERO,
             caught_up: Seq::ZERO,
-            batch: (Seq::ZERO, Seq::ZERO),
+            last_batch: CollectedBatch { preceding: Seq::ZERO, last: Seq::ZERO },
             last_clock_returned: false,
             dependencies,
             last_notice: None,
+        }
+    }
+
+    /// Returns the number up to which the caller has surely handled its events. It may still work on the last event or
+    /// batch that it has received.
+    pub(super) fn surely_handled(&self) -> u64 {
+        if self.last_seq == self.last_batch.last {
+            self.last_batch.preceding.get()
+        } else {
+            self.last_seq.get() - 1
         }
     }
 

@@ -858,14 +858,19 @@ impl Endpoint {
         state.is_internal || self.held(state) == 0 && state.awaited_progress().is_none_or(is_done)
     }
 
-    /// Returns the message that the receiver may still work on, if no `Progress` tells and it does not wait for the
-    /// next: the receiver's id, and how many messages it has had.
-    pub(crate) fn possible_work(&self) -> Option<(u64, u64)> {
+    /// Returns the receiver's last message, if the receiver may still work on it: no `Progress` says otherwise, and the
+    /// receiver does not wait for the next one.
+    pub(crate) fn message_in_work(&self) -> Option<MessageInWork> {
         let state = self.table.lock();
         let is_unawaited =
             !state.has_left && !state.is_internal && state.awaited_progress().is_none();
         let is_idle = self.is_lent.get() == 0 && self.inbox.parker().has_waiter();
-        (is_unawaited && !is_idle).then(|| (self.id, state.received())).filter(|it| it.1 > 0)
+        if !is_unawaited || is_idle {
+            return None;
+        }
+
+        let received = state.received();
+        (received > 0).then_some(MessageInWork { receiver: self.id, received })
     }
 
     /// Whether the program holds a `Progress` of the receiver, and that has not handled all its messages.
@@ -906,6 +911,15 @@ impl TableState {
     fn awaited_progress(&self) -> Option<&Arc<ProgressCell>> {
         self.progress.as_ref().filter(|cell| cell.handles.get() > 0)
     }
+}
+
+/// Identifies the message that a receiver may still work on.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct MessageInWork {
+    /// The id of the receiver.
+    receiver: u64,
+    /// How many messages the receiver has had, with this one.
+    received: u64,
 }
 
 /// A part of a receiver's work is done, or the engine has ended. The module's documentation lists the wake-ups.

@@ -282,7 +282,18 @@ impl<T: Send + 'static> SharedQueue<T> {
     /// Publishes the one value that was pushed, and releases the lock.
     #[inline(always)]
     pub(super) fn publish(&self, mut state: Locked<'_, T>) -> Result<(), SendError<T>> {
-        let (flags, deferred) = state.writer().expect("it has taken the value").publish_many(1);
+        let writer = state.writer().expect("it has taken the value");
+        if writer.stamps_each {
+            return self.publish_as_stamp(state);
+        }
+        let flags = writer.producer.publish();
+        self.finish_send(state, flags)
+    }
+
+    /// Publishes the value with its sequence number. It is not inlined, so that a plain send has no deferred work.
+    #[inline(never)]
+    fn publish_as_stamp(&self, mut state: Locked<'_, T>) -> Result<(), SendError<T>> {
+        let (flags, deferred) = state.writer().expect("it has taken the value").publish_in_order(1);
         let sent = self.finish_send(state, flags);
         self.shard.run_deferred(deferred);
         sent
