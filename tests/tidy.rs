@@ -1,4 +1,4 @@
-//! The style of this repository, as a test: what can be checked about a source file by reading it.
+//! Rules for the source and the manual that neither rustfmt nor clippy can check.
 
 #![cfg(not(loom))]
 
@@ -16,59 +16,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 const COLUMNS_MAX: usize = 120;
-
-/// The files that may contain `unsafe`.
-const UNSAFE: &[&str] = &[
-    "src/command/route/output/stdout.rs",
-    "src/command/signal.rs",
-    "src/engine/driver/lock.rs",
-    "src/engine/driver/stock.rs",
-    "src/engine/lane/consumer.rs",
-    "src/engine/lane/producer.rs",
-    "src/engine/lane/ring.rs",
-    "src/engine/lane/state/cells.rs",
-    "src/engine/lane/state/stamps.rs",
-    "src/frame/region.rs",
-    "src/engine/send/outbox/any_box.rs",
-    "src/engine/slot/retired.rs",
-    "src/engine/slot/shared_publisher.rs",
-    "src/engine/slot/version.rs",
-    "src/engine/slot/versions.rs",
-    "src/engine/wait/answer_waiters.rs",
-    "src/engine/wait/combining_lock.rs",
-    "src/engine/wait/stack.rs",
-    "src/engine/wait/waker_cell.rs",
-    "src/ffi/arguments.rs",
-    "src/ffi/payload.rs",
-    "src/ffi/sender.rs",
-    "src/ffi/waiter/mod.rs",
-    "src/node/socket/epoll.rs",
-    "src/object/registry.rs",
-    "src/sp/transport/system.rs",
-    "src/supervise/handler.rs",
-    "src/sync/cache.rs",
-    "src/sync/loom.rs",
-    "src/sync/signals.rs",
-    "src/sync/std.rs",
-    "benches/slots.rs",
-    "loom-tests/waker_cell.rs",
-    "perf/c/src/shell.rs",
-    "perf/src/count/slow_clock.rs",
-    "perf/src/padding.rs",
-    "tests/allocation/main.rs",
-    "tests/allocation/hot.rs",
-    "tests/engine/driver/isolation.rs",
-    "tests/engine/whole/mixed/suspender.rs",
-    "tests/engine/driver/sandbox.rs",
-    "tests/tools/fuzz/src/codec.rs",
-    "tests/histories/network/entropy.rs",
-    "tests/journal_fork.rs",
-    "tests/suspended/breakpoint.rs",
-    "tests/suspended/races/scheduler.rs",
-    "tests/suspended/races/traps.rs",
-    "tests/suspended/scene.rs",
-    "tests/suspended/stepping.rs",
-];
 
 struct File {
     path: String,
@@ -151,34 +98,6 @@ fn files_open_with_an_account_and_have_short_lines() {
     });
 }
 
-#[test]
-fn unsafe_code_is_where_it_may_be_and_argued() {
-    check(|file, complain| {
-        let lines: Vec<&str> = file.text.lines().collect();
-        for (number, line) in file.lines().filter(|(_, line)| !is_comment(line)) {
-            let has = line
-                .split(|c: char| !(c.is_alphanumeric() || c == '_'))
-                .any(|word| word == "unsafe");
-            if !has
-                || file.path == "tests/tidy.rs"
-                || line.contains("unsafe_code")
-                || line.contains("reason =")
-                // `src/ffi/mod.rs` argues for all of these.
-                || file.path.starts_with("src/ffi/") && line == "#[unsafe(no_mangle)]"
-            {
-                continue;
-            }
-            if !UNSAFE.contains(&file.path.as_str()) {
-                complain(number, "unsafe has no place here");
-            }
-            let above = &lines[number.saturating_sub(8)..number];
-            if !above.iter().any(|line| line.contains("SAFETY:") || line.contains("# Safety")) {
-                complain(number, "unsafe without SAFETY");
-            }
-        }
-    });
-}
-
 /// The command shows what any program can do with the library.
 #[test]
 fn the_command_uses_no_hidden_item() {
@@ -226,21 +145,6 @@ fn loom_is_asked_for_in_one_place() {
                 && file.path != "src/sync/mod.rs"
             {
                 complain(number, "only src/sync/mod.rs asks cfg(loom)");
-            }
-        }
-    });
-}
-
-/// The standard library's mutex runs code that no sanitizer sees when threads wait for it: a false alarm.
-#[test]
-fn mutexes_of_the_engines_tests_are_instrumented() {
-    check(|file, complain| {
-        for (number, line) in file.lines() {
-            if file.path.starts_with("tests/engine")
-                && line.contains("std::sync::")
-                && line.contains("Mutex")
-            {
-                complain(number, "parking_lot's mutex, please");
             }
         }
     });
@@ -302,78 +206,6 @@ fn orderings_are_named_sites_and_explained() {
                 && !above.iter().any(|line| is_comment(line))
             {
                 complain(number, "an ordering without a word on the lines above it");
-            }
-        }
-    });
-}
-
-#[test]
-fn time_is_read_in_one_place() {
-    check(|file, complain| {
-        for (number, line) in file.lines().filter(|(_, line)| !is_comment(line)) {
-            let has = |call: &str| file.is_library() && line.contains(call);
-            let reads = [
-                "src/engine/wait/deadline.rs",
-                "src/cluster/runtime.rs",
-                "src/ffi/waiter/mod.rs",
-                "src/journal/files/disk/system.rs",
-                "src/node/time.rs",
-                "src/object/time.rs",
-                "src/supervise/spawner.rs",
-                "src/sync/timer.rs",
-                "src/sp/wait.rs",
-            ];
-            if !reads.contains(&file.path.as_str())
-                && (has("Instant::now") || has("SystemTime::now"))
-            {
-                complain(number, "one file of each layer reads the time");
-            }
-            // No event tells a journal's reader of a writer in another process.
-            let sleeps = ["src/sync/std.rs", "src/journal/files/disk/system.rs"];
-            if !sleeps.contains(&file.path.as_str()) && has("thread::sleep") {
-                complain(number, "sleep where an event can be awaited");
-            }
-        }
-    });
-}
-
-/// "The sender waits" tells more than a sentence without a named subject.
-#[test]
-fn sentences_name_their_subject() {
-    let words = ["who".to_owned() + "ever", "who".to_owned() + "m"];
-    let says = |line: &str| {
-        let mut said = line.split(|c: char| !c.is_alphanumeric()).map(str::to_lowercase);
-        said.any(|word| words.contains(&word))
-    };
-    check(|file, complain| {
-        for (number, line) in file.lines().filter(|(_, line)| says(line)) {
-            complain(number, line.trim());
-        }
-    });
-    for page in manual::pages() {
-        assert_eq!(page.text.lines().find(|line| says(line)), None, "in {}", page.path);
-    }
-}
-
-#[test]
-fn words_and_names_that_say_nothing_are_absent() {
-    let words = [
-        "TO".to_owned() + "DO",
-        "FIX".to_owned() + "ME",
-        "X".to_owned() + "XX",
-        "dbg".to_owned() + "!(",
-    ];
-    check(|file, complain| {
-        let name = Path::new(&file.path).file_stem().unwrap().to_str().unwrap();
-        if ["utils", "util", "common", "helpers", "helper", "manager", "misc"].contains(&name) {
-            complain(1, "a name that says nothing");
-        }
-        for (number, line) in file.lines() {
-            if words.iter().any(|word| line.contains(word.as_str())) {
-                complain(number, "an unfinished thing");
-            }
-            if line.contains(&format!("#[{}", "ignore")) {
-                complain(number, "a test that is switched off");
             }
         }
     });

@@ -8,6 +8,7 @@ use super::identity::Identity;
 use super::wire;
 
 /// The time of the system's clock, from which a process takes its life.
+#[expect(clippy::disallowed_methods, reason = "the layer reads the time here")]
 pub(crate) fn microseconds_since_1970() -> u64 {
     let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     since_1970.map_or(1, |time| time.as_micros() as u64)
@@ -55,6 +56,7 @@ pub trait Runtime<T: Identity> {
     fn submit_after(&mut self, timer: Timer<T>, after: Duration);
 
     /// Returns the time. Tests and simulations return their own.
+    #[expect(clippy::disallowed_methods, reason = "the layer reads the time here")]
     fn now(&self) -> Instant {
         Instant::now()
     }

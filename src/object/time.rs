@@ -23,6 +23,7 @@ pub(super) fn set_timer(_: &TimerThread, _: Instant, _: Waker) -> bool {
     false
 }
 
+#[allow(clippy::disallowed_methods, reason = "the layer reads the time here, or in a browser")]
 pub(super) fn now() -> Instant {
     Instant::now()
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use super::error::Error;
 use crate::sync::{Polling, block_on, block_on_timeout};
 
+#[expect(clippy::disallowed_methods, reason = "the layer reads the time here")]
 pub(super) fn now() -> Instant {
     Instant::now()
 }

@@ -72,6 +72,7 @@ impl Spawner for tokio::runtime::Handle {
         Ok(())
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the layer reads the time here")]
     fn now(&self) -> Instant {
         let _runtime = self.enter();
         tokio::time::Instant::now().into_std()

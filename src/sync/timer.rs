@@ -15,6 +15,7 @@ use crate::base::Deadlines;
 /// The thread ends after this time without a timer. Without the delay, each short timer would start a thread.
 const IDLE_MAX: Duration = Duration::from_secs(1);
 
+#[expect(clippy::disallowed_methods, reason = "the layer reads the time here")]
 pub(super) fn now() -> Instant {
     Instant::now()
 }

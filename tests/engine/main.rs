@@ -6,6 +6,7 @@
 //! The folders are declared here, so that `cargo seeded` can leave out single files by a change of this one.
 
 #![cfg(not(loom))]
+#![warn(clippy::disallowed_types)]
 
 #[path = "../support/properties.rs"]
 mod properties;

@@ -5,6 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{File, files};
 
+/// Each layer of `src/`, and the layers below it. Any other module of `src/` is below all layers.
+const LAYERS: &[(&str, &[&str])] = &[
+    ("engine", &[]),
+    ("codec", &[]),
+    ("cluster", &[]),
+    ("supervise", &["engine"]),
+    ("journal", &["engine", "codec"]),
+    ("node", &["engine", "codec", "supervise", "cluster"]),
+    ("object", &["engine", "codec", "supervise", "cluster", "node"]),
+    ("sp", &["engine"]),
+    ("ffi", &["engine", "codec", "supervise", "cluster", "node", "object"]),
+    ("web", &["engine", "codec", "supervise", "cluster", "node", "object"]),
+    ("command", &["engine", "codec", "supervise", "journal", "cluster", "node", "object", "sp"]),
+    ("manual", &[]),
+];
+
 /// The modules of `src/engine/`, in the order of its `mod.rs`. A file imports from its own module, or from modules
 /// before it.
 const ROOMS: &[&str] = &[
@@ -99,7 +115,7 @@ impl Imports {
 /// `engine::lane` for `src/engine/lane/mod.rs`.
 fn module(file: &File, top: &str) -> Module {
     let path = file.path.trim_start_matches(top).trim_end_matches(".rs");
-    let path = path.strip_suffix("/mod").unwrap_or(path);
+    let path = path.trim_suffix("/mod");
     path.split('/').filter(|name| *name != "lib").map(str::to_owned).collect()
 }
 
@@ -218,21 +234,17 @@ fn assert_no_circles(top: &str, folders_min: usize) {
     assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
 }
 
-/// `.ci/long` keeps the results of a layer after a change in a layer that it does not list as below it.
 #[test]
 fn a_layer_uses_only_the_layers_below_it() {
-    let script = File::read(".ci/long").text;
-    let lines = script.lines().filter_map(|line| line.strip_prefix("layer "));
-    let layers = Vec::from_iter(lines.map(|line| Vec::from_iter(line.split(' '))));
-    let below = |layer: &str| layers.iter().find(|line| line[0] == layer).map(|line| &line[1..]);
-    assert!(below("node").is_some_and(|below| below.contains(&"engine")), "{layers:?}");
+    let below =
+        |layer: &str| LAYERS.iter().find(|(name, _)| *name == layer).map(|(_, below)| *below);
 
     for ((from, to), place) in &Imports::read("src/").by_folder()[&Module::new()] {
         // The manual imports names only for its links.
         let is_allowed = from == "manual"
             || below(to).is_none()
             || below(from).is_some_and(|below| below.contains(&to.as_str()));
-        assert!(is_allowed, "{place}, but .ci/long does not have {to} below {from}");
+        assert!(is_allowed, "{place}, but {to} is not below {from}");
     }
 }
 

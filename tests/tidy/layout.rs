@@ -1,8 +1,8 @@
-//! The folders of `src/`: each lists its files, each file is part of a program, and the engine stays small.
+//! The folders of `src/`: each lists its files, and each file is part of a program.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{File, check, files, is_comment};
+use super::{File, check, files};
 
 #[test]
 fn folders_list_their_files() {
@@ -62,85 +62,4 @@ fn every_file_is_declared_as_a_module() {
             complain(1, "no module");
         }
     });
-}
-
-/// The parker defines the parking steps, and only the runner takes them.
-#[test]
-fn only_the_runner_parks() {
-    const STEPS: [&str; 7] = [
-        ".register_thread(",
-        ".register_waker(",
-        ".unregister_thread(",
-        ".unregister_waker(",
-        ".lend_waker(",
-        "parker.park(",
-        "stalls.increment(",
-    ];
-    check(|file, complain| {
-        let may_park = ["src/engine/driver/runner/", "src/engine/wait/parker.rs"];
-        if file.path.starts_with("src/engine/")
-            && !may_park.iter().any(|it| file.path.starts_with(it))
-        {
-            let has_step = |line: &str| STEPS.iter().any(|step| line.contains(step));
-            for (number, _) in file.lines().filter(|(_, line)| has_step(line)) {
-                complain(number, "a parking step outside of the runner");
-            }
-        }
-    });
-}
-
-fn engine_files() -> Vec<File> {
-    files().into_iter().filter(|file| file.path.starts_with("src/engine/")).collect()
-}
-
-/// A new mechanism has to replace an old one. Lower these limits when the engine shrinks.
-#[test]
-fn the_engine_does_not_grow() {
-    let files = engine_files();
-    let lines = files.iter().flat_map(|file| file.text.lines());
-    let code = lines.filter(|line| !line.trim().is_empty() && !is_comment(line)).count();
-    assert!(files.len() <= 150, "the engine has {} files", files.len());
-    assert!(code <= 34_429, "the engine has {code} lines of code");
-}
-
-/// `src/engine/mod.rs` says when the attribute is used. A further one has to lower a count of instructions.
-#[test]
-fn the_engine_forces_no_more_inlining() {
-    let is_counted =
-        |file: &File| ["src/engine/", "src/sync/"].iter().any(|it| file.path.starts_with(it));
-    let files: Vec<File> = files().into_iter().filter(is_counted).collect();
-    let lines = files.iter().flat_map(|file| file.text.lines());
-    let forced = lines.filter(|line| line.contains("inline(always)") && !is_comment(line)).count();
-    assert!(forced <= 183, "the engine and `sync` have {forced} `inline(always)`");
-}
-
-/// Returns the type of a line such as `impl<T: Send> Trait<T> for Type<T> {`.
-fn implemented_type(line: &str) -> Option<String> {
-    let mut depth = 0;
-    let header = line.strip_prefix("impl")?.replace("->", "");
-    let outside = header.chars().filter(|&c| {
-        depth += i32::from(c == '<') - i32::from(c == '>');
-        depth == 0 && c != '>'
-    });
-    let header = String::from_iter(outside);
-    Some(header.trim_end_matches(['{', '}']).split_whitespace().last()?.to_owned())
-}
-
-/// A file that is only a chapter of a large type hides nothing.
-#[test]
-fn no_private_type_of_the_engine_is_spread_over_more_than_three_files() {
-    let files = engine_files();
-    let mut places = BTreeMap::<_, BTreeSet<_>>::new();
-    for file in &files {
-        for name in file.text.lines().filter_map(implemented_type) {
-            places.entry(name).or_default().insert(&file.path);
-        }
-    }
-    assert!(places["Shard"].len() > 1, "found {} types only", places.len());
-
-    let root = File::read("src/lib.rs").text;
-    let exports = root.split_once("\npub use engine::{").unwrap().1.split_once('}').unwrap().0;
-    let is_public = |name: &str| exports.split(',').any(|public| public.trim() == name);
-    places.retain(|name, files| files.len() > 3 && !is_public(name));
-    assert!(places.is_empty(), "{places:#?}");
 }

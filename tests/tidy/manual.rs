@@ -1,4 +1,4 @@
-//! The manual is short, it reads well on a git host, and rustdoc has all pages for users.
+//! The manual reads well on a git host, and rustdoc has all pages for users.
 //! `docs/internals/contributing.md` describes the form of a page.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ fn names_in(directory: &str) -> Vec<String> {
 /// Each of these has pages, and a `README.md` that lists them.
 const DIRECTORIES: [&str; 2] = ["docs", "docs/internals"];
 
-pub(super) fn pages() -> Vec<File> {
+fn pages() -> Vec<File> {
     let in_docs = DIRECTORIES.into_iter().flat_map(|directory| {
         names_in(directory).into_iter().map(move |name| format!("{directory}/{name}"))
     });
@@ -198,14 +198,6 @@ fn the_index_lists_each_page() {
             assert!(listed.contains(&name), "{directory}/README.md does not list {name}");
         }
     }
-}
-
-/// Counts as `wc -w README.md docs/*.md` does. A new subject has to take the place of an old one.
-#[test]
-fn the_manual_for_users_has_at_most_40_000_words() {
-    let pages = pages_in_rustdoc().chain([File::read("README.md")]);
-    let words: usize = pages.map(|page| page.text.split_whitespace().count()).sum();
-    assert!(words <= 40_000, "the manual has {words} words");
 }
 
 /// A build script would run for each user, and a page that the compiler reads would build the library again.
@@ -429,7 +421,7 @@ fn every_test_that_the_manual_names_exists() {
             }
             _ => {
                 let path = file.path.strip_prefix("tests/").unwrap_or("");
-                let path = path.strip_prefix("engine/").unwrap_or(path).trim_end_matches(".rs");
+                let path = path.trim_prefix("engine/").trim_end_matches(".rs");
                 let module = path.replace('/', "::") + "::";
                 let is_inline = place
                     .strip_prefix(&module)

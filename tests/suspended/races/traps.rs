@@ -15,8 +15,7 @@ const PAGE: usize = 4096;
 /// The addresses of the prefixes that become breakpoints.
 static PREFIXES: OnceLock<Vec<usize>> = OnceLock::new();
 
-// SAFETY: the linker defines both symbols, and only their addresses are used.
-#[allow(clippy::unnecessary_safety_comment, reason = "tests/tidy asks for the comment")]
+// The linker defines both symbols, and only their addresses are used.
 unsafe extern "C" {
     static __ehdr_start: u8;
     static etext: u8;

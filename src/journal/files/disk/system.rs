@@ -193,6 +193,7 @@ impl Disk for SystemDisk {
         getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX)
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the layer reads the time here")]
     fn now(&self) -> SystemTime {
         SystemTime::now()
     }
@@ -201,6 +202,10 @@ impl Disk for SystemDisk {
         now() - self.origin
     }
 
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "no event tells a reader of a writer in another process"
+    )]
     fn pause(&self, time: Duration) {
         std::thread::sleep(time);
     }
