@@ -36,27 +36,46 @@ unpack_once() {
     echo "$recipe" >"$1/installed"
 }
 
-# Makes cargo build for a target, with a compiler from conda-forge. That has no standard library for these targets, so
-# the library is built from its source.
+# Makes cargo build for a target. If rustup lacks its standard library, that is built from its source. If rustup lacks
+# the source too, the older compiler takes over, and `is_older_compiler` says so: then only the engine can be built.
 use_rust_for() {
-    local version=1.96.0
-    local rust=$PWD/target/tools/rust-src-$version
-    local libraries=$rust/lib/rustlib/$1/lib work=$rust/std-$1
-    conda_tool "$rust" rustc {rust,rust-src,rust-std-x86_64-unknown-linux-gnu}=$version
-    export PATH=$rust/bin:$PATH RUSTC=$rust/bin/rustc CARGO_BUILD_TARGET=$1
-    allow_older_compiler
-    [ ! -d "$libraries" ] || return 0
-    may_install
+    export CARGO_BUILD_TARGET=$1
+    is_older_compiler=false
+    ! has_target "$1" || return 0
 
-    mkdir -p "$work/src" "$work/lib" "${libraries%/*}"
+    if ! [ -d "$(rustc --print sysroot)/lib/rustlib/src" ] && ! rustup_adds component rust-src; then
+        local rust=$PWD/target/tools/rust-src-$older_rust
+        conda_tool "$rust" rustc {rust,rust-src,rust-std-x86_64-unknown-linux-gnu}=$older_rust
+        export PATH=$rust/bin:$PATH RUSTC=$rust/bin/rustc
+        allow_older_compiler
+        is_older_compiler=true
+    fi
+
+    local sysroot
+    sysroot=$PWD/target/tools/std-$(rustc --version | cut -d ' ' -f 2)
+    [ -d "$sysroot/lib/rustlib/$1/lib" ] || build_std "$1" "$sysroot"
+    add_rustflags "$1" "--sysroot=$sysroot"
+}
+
+# build_std TARGET SYSROOT: builds the standard library, and moves it into the sysroot when it is complete.
+build_std() {
+    local work=$2/building
+    rm -rf "$work"
+    mkdir -p "$work/src" "$work/lib" "$2/lib/rustlib/$1"
     : >"$work/src/lib.rs"
     printf '%s\n' '[package]' 'name = "empty"' 'edition = "2024"' '[workspace]' >"$work/Cargo.toml"
     RUSTC_BOOTSTRAP=1 CARGO_PROFILE_RELEASE_OPT_LEVEL=1 cargo build --release --manifest-path "$work/Cargo.toml" \
         --target-dir "$work/target" -Zbuild-std=std,panic_unwind,panic_abort,test
-    cp "$work/target/$1"/release/deps/*.{rlib,rmeta} "$work/lib"
-    rm "$work"/lib/libempty-*
-    mv "$work/lib" "$libraries"
+    find "$work/target/$1" \( -name '*.rlib' -o -name '*.rmeta' \) ! -name 'libempty*' -exec cp {} "$work/lib" \;
+    mv "$work/lib" "$2/lib/rustlib/$1/lib"
     rm -r "$work"
+}
+
+# add_rustflags TARGET FLAG
+add_rustflags() {
+    local name=CARGO_TARGET_${1//-/_}_RUSTFLAGS
+    name=${name^^}
+    export "$name=${!name:-} $2"
 }
 
 # Runs `cargo test`. The tests try few seeds: a fault of a platform shows with the first ones.

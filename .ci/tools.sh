@@ -94,21 +94,30 @@ macos=aarch64-apple-darwin
 windows=x86_64-pc-windows-msvc
 wasm=wasm32-unknown-unknown
 
-# Lets cargo build with a compiler from conda-forge, which is older than `rust-version`, also in the scripts it starts.
+# Where rustup lacks a target, this compiler from conda-forge checks the default build and the browser client.
+# `src/lib.rs` tells clippy which modules keep to its version.
+older_rust=1.96.0
+
+# Lets cargo build with that compiler, which is older than `rust-version`, also in the scripts that it starts.
 allow_older_compiler() {
     # shellcheck disable=SC2317,SC2329 # the callers use it
     cargo() { command cargo "$1" --ignore-rust-version "${@:2}"; }
     export -f cargo
 }
 
-# Prints the compiler that has the standard library of a target: rustup's, or for these three one from conda-forge.
+# rustup_adds target|component NAME: with CI=true, tries to add it to the toolchain.
+rustup_adds() { may_install && timeout --foreground 600 rustup "$1" add "$2" >/dev/null 2>&1; }
+
+# Succeeds if the toolchain has the standard library of a target.
+has_target() { [ -d "$(rustc --print target-libdir --target "$1")" ] || rustup_adds target "$1"; }
+
+# Prints the compiler that has the standard library of a target: `rustc`, or for these three the older one.
 compiler_for() {
-    local version=1.96.0 name
-    local folder=$PWD/target/tools/rust-$version packages=("rust=$version")
-    [ -d "$(rustc --print target-libdir --target "$1")" ] && echo rustc && return
+    local folder=$PWD/target/tools/rust-$older_rust packages=("rust=$older_rust") name
+    has_target "$1" && echo rustc && return
     [[ $1 == "$macos" || $1 == "$windows" || $1 == "$wasm" ]] || return 1
     for name in "$(rustc --print host-tuple)" $macos $windows $wasm; do
-        packages+=("rust-std-$name=$version")
+        packages+=("rust-std-$name=$older_rust")
     done
     conda_tool "$folder" rustc "${packages[@]}" >&2 && echo "$folder/bin/rustc"
 }
