@@ -157,7 +157,7 @@ impl Families {
 
     /// Adds the families to a text in the OpenMetrics format, which may have its last line already.
     pub(crate) fn add_to(self, exposition: &mut String) {
-        exposition.truncate(exposition.strip_suffix("# EOF\n").unwrap_or(exposition).len());
+        exposition.truncate(exposition.trim_suffix("# EOF\n").len());
         let mut registry = Registry::default();
         registry.register_collector(Box::new(self));
         text::encode(exposition, &registry).expect("a string takes everything");

@@ -17,8 +17,10 @@ mod deadlines;
 pub(crate) mod http;
 mod log;
 #[cfg(feature = "openmetrics")]
+#[clippy::msrv = "1.100"]
 pub(crate) mod metrics;
 #[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
+#[clippy::msrv = "1.100"]
 pub(crate) mod origin;
 #[cfg(any(
     all(feature = "jetstream", unix),

@@ -48,11 +48,11 @@ impl Origin {
 
 /// Returns a host in the form in which it is compared. None if no request can have it.
 pub(crate) fn parse_host(text: &str) -> Option<String> {
-    let bare = text.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(text);
+    let bare = text.strip_circumfix('[', ']').unwrap_or(text);
     let is_label = |label: &str| {
         !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
     };
-    let is_name = text.strip_suffix('.').unwrap_or(text).split('.').all(is_label);
+    let is_name = text.trim_suffix('.').split('.').all(is_label);
     (is_name || bare.parse::<Ipv6Addr>().is_ok()).then(|| bare.to_ascii_lowercase())
 }
 

@@ -196,8 +196,8 @@ impl<'a> Search<'a> {
 
     /// Whether the message depends on this part of the record. No type takes both of the other values for the same.
     fn is_read(&self, value: &'a str) -> bool {
-        let start = value.as_ptr().addr() - self.record.as_ptr().addr();
-        let (before, after) = (&self.record[..start], &self.record[start + value.len()..]);
+        let range = self.record.substr_range(value).expect("the value is a part of the record");
+        let (before, after) = (&self.record[..range.start], &self.record[range.end..]);
         let outcome_with = |value| (self.outcome_of)([before, value, after].concat().as_bytes());
         let original = outcome_with(value);
         // A default such as the current time changes each outcome. Then only a refusal tells.

@@ -8,6 +8,7 @@
 //! the writer's core. Then it parks again, and the next blocks wake none ahead.
 
 use std::collections::BTreeMap;
+use std::mem::DropGuard;
 use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -263,15 +264,9 @@ impl Shared {
 
 /// A waker that panics must not keep the other waiters asleep, nor end the writer.
 pub(super) fn wake_all(waiters: impl IntoIterator<Item = Waker>) {
-    struct WakeOnDrop(Option<Waker>);
-
-    impl Drop for WakeOnDrop {
-        fn drop(&mut self) {
-            self.0.take().into_iter().for_each(Waker::wake);
-        }
+    for waker in waiters {
+        drop_catching(DropGuard::new(waker, Waker::wake), &mut None);
     }
-
-    waiters.into_iter().for_each(|waker| drop_catching(WakeOnDrop(Some(waker)), &mut None));
 }
 
 /// The wait until the disk has reached a number.

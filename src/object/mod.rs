@@ -44,6 +44,7 @@
 mod arrival;
 mod cell;
 #[cfg(feature = "net")]
+#[clippy::msrv = "1.100"]
 mod cluster;
 mod descriptor;
 mod error;

@@ -5,18 +5,10 @@
 
 /// Blocks signals while `spawn` runs. The new thread inherits that mask, so it takes no signal even as it starts.
 #[cfg(all(unix, feature = "ffi", not(miri)))]
+#[clippy::msrv = "1.100"]
 #[expect(unsafe_code, reason = "the standard library has no signal masks")]
 pub(crate) fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
     use libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, sigset_t};
-
-    struct Restore(sigset_t);
-
-    impl Drop for Restore {
-        fn drop(&mut self) {
-            // SAFETY: the set is initialized, and the pointer for the old one may be null.
-            unsafe { libc::pthread_sigmask(libc::SIG_SETMASK, &self.0, std::ptr::null_mut()) };
-        }
-    }
 
     // SAFETY: a set consists of integers, so all zeros are a valid value.
     let [mut blocked, mut before]: [sigset_t; 2] = unsafe { std::mem::zeroed() };
@@ -30,7 +22,10 @@ pub(crate) fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
 
     // SAFETY: both pointers are to initialized sets. The call fails only for an unknown first argument.
     unsafe { libc::pthread_sigmask(libc::SIG_BLOCK, &blocked, &mut before) };
-    let _restore = Restore(before);
+    let _restore = std::mem::DropGuard::new(before, |before| {
+        // SAFETY: the set is initialized, and the pointer for the old one may be null.
+        unsafe { libc::pthread_sigmask(libc::SIG_SETMASK, &before, std::ptr::null_mut()) };
+    });
     spawn()
 }
 

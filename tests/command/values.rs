@@ -31,7 +31,7 @@ fn options(workspace: &Workspace, command: &str) -> Vec<(String, String)> {
     let option = |line: &str| {
         let mut words = line.split_whitespace().skip_while(|word| word.ends_with(','));
         let name = words.next().filter(|word| word.starts_with("--"))?;
-        let value = words.next()?.strip_prefix('<')?.strip_suffix('>')?;
+        let value = words.next()?.strip_circumfix('<', '>')?;
         Some((name.to_owned(), value.to_owned()))
     };
     help(workspace, command).lines().filter_map(option).collect()

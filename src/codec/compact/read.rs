@@ -1,7 +1,6 @@
 //! Reads postcard within limits of depth and length, and keeps the reasons that the user's code gives.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::marker::PhantomData;
 
 use postcard::DecodeError::{BadBool, BadChar, BadOption, BadUtf8, BadVarint, Pop};
@@ -102,7 +101,7 @@ impl Notes for () {
 
 /// Says in words what postcard calls `Pop` or `BadBool`.
 #[cold]
-fn malformed(error: DeserializerError<UnexpectedEnd, Infallible>) -> Error {
+fn malformed(error: DeserializerError<UnexpectedEnd, !>) -> Error {
     let DeserializerError::Decode(cause) = error else { return Error::new(error) };
     Error::new(match cause {
         Pop(_) => "the message ends too early",

@@ -3,6 +3,7 @@
 //! Every sending thread pauses between its messages. A pause ends at once when the flag is set. A thread that panics
 //! sets the flag, so that the demo ends and the panic can be reported.
 
+use std::mem::DropGuard;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread;
@@ -15,10 +16,6 @@ pub(super) struct StopFlag {
     lock: Mutex<()>,
     changed: Condvar,
 }
-
-/// Sets the flag if it is dropped by a panic.
-#[derive(Debug)]
-pub(super) struct StopOnPanic<'a>(pub(super) &'a StopFlag);
 
 impl StopFlag {
     pub(super) fn set(&self) {
@@ -42,12 +39,13 @@ impl StopFlag {
         }
         !self.is_set()
     }
-}
 
-impl Drop for StopOnPanic<'_> {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            self.0.set();
-        }
+    /// Returns a guard that sets the flag if a panic drops it.
+    pub(super) fn set_on_panic(&self) -> impl Drop {
+        DropGuard::new(self, |flag| {
+            if thread::panicking() {
+                flag.set();
+            }
+        })
     }
 }

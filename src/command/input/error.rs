@@ -80,7 +80,7 @@ impl Excerpt {
     const BYTES_MAX: usize = 200;
 
     pub(super) fn of(line: &[u8]) -> Self {
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let line = line.trim_suffix(b"\r");
         let start = String::from_utf8_lossy(&line[..line.len().min(Self::BYTES_MAX)]);
         let more = if line.len() > Self::BYTES_MAX { "…" } else { "" };
         Self(format!("`{}{more}`", printable(&start)).into())

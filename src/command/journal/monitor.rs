@@ -41,7 +41,7 @@ impl fmt::Display for Storage {
 
 /// Parses `HOST:PORT` or `http://HOST:PORT`.
 pub(super) fn address(text: &str) -> Result<String, &'static str> {
-    let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
+    let address = text.trim_prefix("http://").trim_end_matches('/');
     let address = values::address(address).ok().filter(|it| !it.contains('/'));
     address.ok_or("give the host and the port of a server's setting `http`, such as one:8222")
 }

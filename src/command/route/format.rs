@@ -6,6 +6,7 @@
 //! *JSON* writes one object a line. A JSON string holds only UTF-8. So a line that is not UTF-8 has `base64` instead of
 //! `text`, and such a file name has `file_base64` instead of `file`. The CR of a CRLF is left out.
 
+use core::fmt::NumBuffer;
 use mainspring::Seq;
 
 use crate::command::input::Line;
@@ -38,9 +39,9 @@ impl Format {
 
 #[inline]
 fn write_tsv(seq: Seq, line: &Line<'_>, put: &mut impl FnMut(&[u8])) {
-    put(itoa::Buffer::new().format(seq.get()).as_bytes());
+    put(seq.get().format_into(&mut NumBuffer::new()).as_bytes());
     put(&line.source.tsv_column);
-    put(itoa::Buffer::new().format(line.number).as_bytes());
+    put(line.number.format_into(&mut NumBuffer::new()).as_bytes());
     put(b"\t");
     put(line.text);
     put(b"\n");
@@ -51,6 +52,6 @@ fn write_json(seq: Seq, line: &Line<'_>, put: &mut impl FnMut(&[u8])) {
     put(&line.source.json_field);
     write_field(b",\"line\":", line.number, put);
     put(b",");
-    write_text(line.text.strip_suffix(b"\r").unwrap_or(line.text), put);
+    write_text(line.text.trim_suffix(b"\r"), put);
     put(b"}\n");
 }

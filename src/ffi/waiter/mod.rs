@@ -36,6 +36,7 @@ pub const MAINSPRING_FOREVER: i64 = -1;
 /// A future may ask to be polled again before it registers its waker. It gets so many polls after its time is up.
 const LATE_POLLS: u32 = 64;
 
+#[expect(clippy::disallowed_methods, reason = "the layer reads the time here")]
 fn now() -> Instant {
     Instant::now()
 }
@@ -211,7 +212,7 @@ impl<T> Erased for T {}
 
 impl<T: 'static> Waitable<T> {
     pub(super) fn new(value: T) -> Self {
-        Self { kept: None, value: NonNull::from(Box::leak(Box::new(CachePadded::new(value)))) }
+        Self { kept: None, value: Box::into_non_null(Box::new(CachePadded::new(value))) }
     }
 
     #[inline]
@@ -275,7 +276,7 @@ impl<T> Drop for Waitable<T> {
     fn drop(&mut self) {
         self.kept = None;
         // SAFETY: the pointer came from a box in `new`, and its last borrow has just ended.
-        drop(unsafe { Box::from_raw(self.value.as_ptr()) });
+        drop(unsafe { Box::from_non_null(self.value) });
     }
 }
 

@@ -3,6 +3,7 @@
 //! A task holds no place in the lock's queue, so a task that is never polled cannot stop the writer. To let a woken
 //! task in, the writer waits a moment before it locks again.
 
+use std::mem::DropGuard;
 use std::time::Duration;
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -35,7 +36,7 @@ impl<T> StateLock<T> {
             return guard;
         }
         *self.tasks.lock() += 1;
-        let _counted = Counted(&self.tasks);
+        let _counted = DropGuard::new(&self.tasks, |tasks| tasks.change(|count| *count -= 1));
         self.unlocked.until(|_| self.lock.try_read()).await
     }
 
@@ -43,29 +44,16 @@ impl<T> StateLock<T> {
         if *self.unlocked.lock() {
             block_on_timeout(TURN, self.tasks.until(|count| (*count == 0).then_some(())));
         }
-        let _unlocked = Unlocked(self);
+        // Also after a panic.
+        let _unlocked = DropGuard::new(self, Self::wake_tasks);
         let mut guard = self.lock.write();
         let result = change(&mut guard);
         RwLockWriteGuard::unlock_fair(guard);
         result
     }
-}
 
-/// Wakes the tasks, also after a panic.
-struct Unlocked<'a, T>(&'a StateLock<T>);
-
-impl<T> Drop for Unlocked<'_, T> {
-    fn drop(&mut self) {
-        let has_tasks = *self.0.tasks.lock() > 0;
-        self.0.unlocked.change(|had_tasks| *had_tasks = has_tasks);
-    }
-}
-
-/// A task that waits for the lock.
-struct Counted<'a>(&'a Watched<usize>);
-
-impl Drop for Counted<'_> {
-    fn drop(&mut self) {
-        self.0.change(|count| *count -= 1);
+    fn wake_tasks(&self) {
+        let has_tasks = *self.tasks.lock() > 0;
+        self.unlocked.change(|had_tasks| *had_tasks = has_tasks);
     }
 }

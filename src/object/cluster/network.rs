@@ -3,7 +3,6 @@
 //! Each pair of nodes has one stream for its link, which the node with the smaller id opens. A large update and a
 //! request for a snapshot have streams of their own. The second byte of a stream says which of the three it is.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
@@ -226,7 +225,7 @@ impl Network {
     }
 
     /// Returns when a large update has failed: its channel would rest for ever.
-    async fn write_link(&self, neighbour: &Neighbour, mut send: SendStream) -> Option<Infallible> {
+    async fn write_link(&self, neighbour: &Neighbour, mut send: SendStream) -> Option<!> {
         let mut sending = JoinSet::<Option<()>>::new();
         loop {
             let Some(Transmit { stream, large }) = self.site.lock().transmit(neighbour.key) else {

@@ -28,6 +28,7 @@ mod pieces;
 mod reason;
 mod rights;
 #[cfg(feature = "websocket")]
+#[clippy::msrv = "1.100"]
 pub(super) mod websocket;
 
 pub use client_link::ClientLink;

@@ -44,7 +44,7 @@ impl HostPort {
             None => (rest, default_port.ok_or_else(|| bad_address("the port is missing"))?),
         };
         let is_name = host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
-        let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        let host = match host.strip_circumfix('[', ']') {
             Some(inner) if inner.parse::<Ipv6Addr>().is_ok() => inner,
             None if host == "*" => "",
             None if is_name => host,

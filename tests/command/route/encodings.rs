@@ -244,7 +244,7 @@ fn binary_data_that_begins_with_nul_bytes_is_not_text_and_passes_whole_as_utf8()
         workspace.shell("route --format plain in").fails(1, "in: is not text");
         let rows = rows_in(&workspace.shell("route --encoding utf-8 in").succeeds().stdout, 1);
         let read = Vec::from_iter(rows.into_iter().map(|row| row.text)).join(&b'\n');
-        assert!(read == bytes.strip_suffix(b"\n").unwrap_or(&bytes));
+        assert!(read == bytes.trim_suffix(b"\n"));
     }
     workspace.shell("route --format plain /dev/zero").fails(1, "is not text");
 }

@@ -25,7 +25,7 @@ impl Keys {
         Self { folder: tempfile::tempdir().unwrap(), secrets: Vec::new() }
     }
 
-    fn write(&self, name: &str, text: &str) -> PathBuf {
+    fn write(&self, name: &str, text: &(impl AsRef<[u8]> + ?Sized)) -> PathBuf {
         let path = self.folder.path().join(name);
         fs::write(&path, text).unwrap();
         path
@@ -165,6 +165,12 @@ fn an_nkey() {
     keys.write_secret("creds", &credentials(&KeyPair::new_account(), 0));
     keys.write("public", &user.public_key());
     keys.assert_work(&site, "--nkey-file KEYS/right");
+    // Windows PowerShell redirects an output as UTF-16.
+    let marked = format!("\u{feff}{seed}\r\n");
+    for bytes_of in [u16::to_le_bytes, u16::to_be_bytes] {
+        keys.write("utf-16", &Vec::from_iter(marked.encode_utf16().flat_map(bytes_of)));
+        keys.run(&site, "status URL --nkey-file KEYS/utf-16", "", 0);
+    }
     // A pipe can be read only once, and a takeover makes a second connection.
     keys.run(&site, "append a --stream URL --nkey-file /dev/stdin", &seed, 0);
     keys.assert_refused(

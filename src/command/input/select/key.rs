@@ -63,7 +63,7 @@ impl KeyField {
     /// Returns the bytes of the field, none if the line has too few fields. The CR of a CRLF belongs to the line end.
     #[inline]
     pub(crate) fn find<'a>(&self, text: &'a [u8]) -> &'a [u8] {
-        let text = text.strip_suffix(b"\r").unwrap_or(text);
+        let text = text.trim_suffix(b"\r");
         match self.delimiter.as_deref().map(str::as_bytes) {
             None => text
                 .split(|byte| matches!(byte, b' ' | b'\t'))

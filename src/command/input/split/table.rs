@@ -133,7 +133,7 @@ impl Table {
 
     /// Warns of the first record that equals the header, as in `cat *.csv`.
     pub(super) fn check_repeat(&mut self, record: &Record<'_>, name: &str, line: u64) {
-        let text = record.text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(record.text);
+        let text = record.text.trim_prefix("\u{feff}".as_bytes());
         if !self.repeats_header && self.header.as_ref().is_some_and(|header| header.text == text) {
             self.repeats_header = true;
             self.warnings.print(&Warning::HeaderAgain { name: name.to_owned(), line });

@@ -84,7 +84,7 @@ impl States {
                 }
                 // An editor leaves empty lines. A program that writes one means it.
                 if !(ends_blank && is_file && has_text) {
-                    let state = line.slice_ref(line.strip_suffix(b"\r").unwrap_or(&line));
+                    let state = line.slice_ref(line.trim_suffix(b"\r"));
                     offer(self.fit(state, &batch)?);
                 }
             }

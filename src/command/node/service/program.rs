@@ -88,7 +88,7 @@ impl Program {
         }
 
         let output = Bytes::from(output?);
-        let len = output.strip_suffix(line_end).map_or(output.len(), <[u8]>::len);
+        let len = output.trim_suffix(line_end).len();
         if len > MESSAGE_MAX { Err(NoAnswer::TooLong) } else { Ok(output.slice(..len)) }
     }
 }

@@ -158,7 +158,7 @@ impl<'a> Commands<'a> {
             let read = bytes.len();
             output.consume(read);
         }
-        let last = line.strip_suffix(b"\n").unwrap_or(&line);
+        let last = line.trim_suffix(b"\n");
         if line.is_empty() { Ok(()) } else { self.print([last, b"\n"], stop) }
     }
 

@@ -142,7 +142,12 @@ fn text_of(file: &Path, kind: &str) -> Result<String, StreamRefusal> {
     let bytes = read(file)
         .map_err(|error| wrong(format!("cannot read the {kind} file: {error}; check its path")))?;
     // A byte order mark tells the encoding.
-    Ok(encoding_rs::UTF_8.decode(&bytes).0.replace('\u{feff}', ""))
+    let text = match bytes[..] {
+        [0xFF, 0xFE, ..] => String::from_utf16le_lossy(&bytes),
+        [0xFE, 0xFF, ..] => String::from_utf16be_lossy(&bytes),
+        _ => String::from_utf8_lossy_owned(bytes),
+    };
+    Ok(text.replace('\u{feff}', ""))
 }
 
 /// The tools of NATS write a seed alone, with its public key, or between lines of dashes.

@@ -1,6 +1,5 @@
 //! The one HTTP request that begins a connection, and its answer. `base::http` has the rules of an upgrade.
 
-use std::convert::Infallible;
 use std::future::poll_fn;
 
 use hyper::header::{self, HeaderValue};
@@ -75,7 +74,7 @@ pub(super) async fn exchange<F: Future<Output = Response<String>>>(
 ) -> (Box<dyn Stream>, hyper::Result<Vec<u8>>) {
     let service = service_fn(move |request| {
         let response = answer(request.map(drop));
-        Box::pin(async { Ok::<_, Infallible>(response.await) })
+        Box::pin(async { Ok::<_, !>(response.await) })
     });
     let mut connection = http1::Builder::new()
         .half_close(true)
