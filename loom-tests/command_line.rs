@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use crate::harness::{Model, Outcome, in_parallel, limit_in_force, run_apart, run_here};
-use crate::journal::Journal;
 use crate::weaken;
 
 pub(crate) fn main(models: &[Model]) -> ExitCode {
@@ -42,23 +41,19 @@ fn model_named<'a>(models: &'a [Model], name: &str) -> &'a Model {
 const SHORT: usize = 1000;
 
 fn run_all(models: &[Model], names: &[&str], limit: Option<usize>) -> ExitCode {
-    let mut chosen: Vec<Model> = models
+    let chosen: Vec<Model> = models
         .iter()
         .filter(|model| names.is_empty() || names.iter().any(|name| model.name.contains(name)))
         .copied()
         .collect();
     let count = chosen.len();
-    let journal = Journal::open(count).expect("the journal can be opened");
-    chosen.retain(|model| journal.passed(model.name).is_none());
 
     let failed = AtomicUsize::new(0);
     in_parallel(chosen, |model| {
         let began = Instant::now();
         let outcome = run_apart(&model, None, limit);
         println!("{:44} {outcome} ({:.1} s)", model.name, began.elapsed().as_secs_f32());
-        if matches!(outcome, Outcome::Held { .. }) {
-            journal.record(model.name, "").expect("the journal can be written");
-        } else {
+        if !matches!(outcome, Outcome::Held { .. }) {
             failed.fetch_add(1, Ordering::Relaxed);
         }
     });

@@ -18,7 +18,6 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
 
 use crate::harness::{LIMIT, Model, Outcome, in_parallel, run_apart};
-use crate::journal::Journal;
 
 /// Weakened forms that no model can tell from the ordering as written, and why the source keeps the ordering.
 const SURVIVORS: &[(&str, &str)] = &[
@@ -157,9 +156,6 @@ pub(crate) fn main(models: &[Model], only: &[&str]) -> ExitCode {
     mutants.retain(|mutant| is_asked(&mutant.weakened));
     let unreached = if only.is_empty() { unreached(&mutants) } else { Vec::new() };
     let total = mutants.len() + unreached.len();
-    // A search for some sites can be a step of `guard`, which has the journal then.
-    let journal = if only.is_empty() { Journal::open(total) } else { Ok(Journal::default()) };
-    let journal = journal.expect("the journal can be opened");
     let (mut killers, survivors) =
         (killers(), SURVIVORS.iter().copied().collect::<BTreeMap<_, _>>());
 
@@ -168,11 +164,6 @@ pub(crate) fn main(models: &[Model], only: &[&str]) -> ExitCode {
     let unexplained = Mutex::new(Vec::new());
     in_parallel(mutants, |mutant| {
         let weakened = &mutant.weakened;
-        if let Some(killer) = journal.passed(weakened) {
-            passed.lock().unwrap().insert(mutant.weakened, killer);
-            return;
-        }
-
         let began = Instant::now();
         let reason = survivors.get(weakened.as_str());
         let verdict = judge(&mutant, models, killers.get(weakened), reason.is_some());
@@ -189,7 +180,6 @@ pub(crate) fn main(models: &[Model], only: &[&str]) -> ExitCode {
             _ if reason.is_some() => "",
             _ => return unexplained.lock().unwrap().push(format!("{weakened:36} {verdict}")),
         };
-        journal.record(weakened, killer).expect("the journal can be written");
         passed.lock().unwrap().insert(mutant.weakened, killer);
     });
 
@@ -266,18 +256,13 @@ pub(crate) fn guard(models: &[Model], names: &[&str]) -> ExitCode {
     trials.extend(kills.iter().map(|(form, killer)| (killer.as_str(), Some(form.as_str()))));
 
     let total = trials.len();
-    let journal = Journal::open(total).expect("the journal can be opened");
     let failed = AtomicUsize::new(0);
     in_parallel(trials, |(name, weakened)| {
         let item = weakened.unwrap_or(name);
-        if journal.passed(item).is_some() {
-            return;
-        }
         let began = Instant::now();
         match try_guard(models, name, weakened) {
             Ok(verdict) => {
                 println!("{item:44} {verdict} ({:.1} s)", began.elapsed().as_secs_f32());
-                journal.record(item, "").expect("the journal can be written");
             }
             Err(verdict) => {
                 println!("{item:44} {verdict}");

@@ -37,13 +37,13 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update && apt-get install -y iproute2 python3-venv
           rustup component add clippy rustfmt
-          rustup target add wasm32-unknown-unknown aarch64-unknown-linux-gnu aarch64-apple-darwin x86_64-pc-windows-msvc
+          rustup target add wasm32-unknown-unknown aarch64-unknown-linux-gnu x86_64-pc-windows-msvc
+          rustup target add aarch64-apple-darwin x86_64-apple-darwin
           rustup toolchain install nightly --profile minimal --component miri,rust-src
           cargo install --locked cargo-deny --version '~0.19'
       - run: .ci/run
-      # With --all, the results in .ci/results.txt do not count: they are from another machine.
       - name: Run the long checks that take minutes
-        run: .ci/long --all --verbose features targets package c browser benches perf large-cluster optimised asan tsan user-model
+        run: .ci/long features targets package c browser benches perf large-cluster optimised asan tsan user-model
       - name: Suspend optimised calls, and race them
         run: MAINSPRING_SUSPENSIONS=40 cargo suspended && MAINSPRING_RACES=10 cargo races
 
@@ -65,7 +65,7 @@ jobs:
         if: matrix.part == 'api'
         run: cargo install --locked cargo-semver-checks --version '~0.51'
       - name: Compare with the release
-        run: .ci/long --all --verbose ${{ matrix.part }}
+        run: .ci/long ${{ matrix.part }}
         env:
           # The release has a build folder of its own, and the runner's disk is small.
           CARGO_PROFILE_DEV_DEBUG: "0"

@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 
 use crate::check::Violation;
 use crate::coverage;
-use crate::journal::Journal;
 use crate::log::{self, Entry, Log};
 
 /// The real time after which a history counts as blocked.
@@ -94,11 +93,6 @@ impl Trial {
         self.text.split(SEEN).next().unwrap()
     }
 
-    /// The kinds of step and outcome that the history has shown.
-    fn seen(&self) -> Vec<&str> {
-        self.lines(SEEN).collect()
-    }
-
     fn lines(&self, prefix: &str) -> impl Iterator<Item = &str> {
         self.text.lines().filter_map(move |line| line.strip_prefix(prefix))
     }
@@ -116,16 +110,11 @@ struct Tally {
 }
 
 impl Tally {
-    /// Counts a history that has shown these kinds.
-    fn count(&mut self, kinds: &[&str]) {
-        self.ended += 1;
-        for kind in kinds {
-            *self.seen.entry((*kind).to_owned()).or_default() += 1;
-        }
-    }
-
     fn add(&mut self, family: &Family, seed: u64, trial: &Trial) {
-        self.count(&trial.seen());
+        self.ended += 1;
+        for kind in trial.lines(SEEN) {
+            *self.seen.entry(kind.to_owned()).or_default() += 1;
+        }
         if trial.has_passed {
             return;
         }
@@ -146,7 +135,6 @@ impl Tally {
 /// Runs the seeds from 1 to `histories` on all cores, or until `failures_max` have failed.
 pub fn run(family: &Family, histories: u64, failures_max: u64) {
     let began = Instant::now();
-    let journal = Journal::open(histories as usize).unwrap();
     let tally = Mutex::new(Tally::default());
     let next_seed = || {
         let mut tally = tally.lock();
@@ -155,15 +143,7 @@ pub fn run(family: &Family, histories: u64, failures_max: u64) {
     };
     let work = || {
         while let Some(seed) = next_seed() {
-            if let Some(kinds) = journal.passed(&seed.to_string()) {
-                tally.lock().count(&kinds.split('\t').collect::<Vec<_>>());
-                continue;
-            }
-
             let trial = Trial::run(family, seed);
-            if trial.has_passed {
-                journal.record(&seed.to_string(), &trial.seen().join("\t")).unwrap();
-            }
             let mut tally = tally.lock();
             tally.add(family, seed, &trial);
             let Tally { ended, failed, .. } = *tally;

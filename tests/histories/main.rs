@@ -23,8 +23,6 @@ mod check;
 mod coverage;
 #[path = "../support/effort.rs"]
 mod effort;
-#[path = "../support/journal.rs"]
-mod journal;
 mod log;
 mod message;
 mod network;

@@ -17,8 +17,6 @@ mod namespaces;
 mod nats;
 #[path = "../support/ports.rs"]
 mod ports;
-#[path = "../support/journal.rs"]
-mod resumption;
 #[path = "../support/signals.rs"]
 mod signals;
 #[path = "../support/skipped.rs"]

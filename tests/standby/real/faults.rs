@@ -16,7 +16,6 @@ use super::network::{Network, Partition, Roles};
 use super::service::{self, Event, Order, SNAPSHOT_EVERY};
 use super::{Site, has_server};
 use crate::namespaces::is_in_own_network;
-use crate::resumption::Journal;
 use crate::signals::send_signal;
 use crate::support::drain;
 
@@ -349,16 +348,10 @@ fn run_rounds(kinds: &[Fault], first: usize) {
 
     let mut faults = Vec::from_iter(kinds.iter().copied().cycle().take(asked.unwrap_or(first)));
     fastrand::Rng::with_seed(1).shuffle(&mut faults);
-    let passed = Journal::open(faults.chunks(ROUND).len()).unwrap();
-    let open = faults
-        .chunks(ROUND)
-        .enumerate()
-        .filter(|(seed, _)| passed.passed(&seed.to_string()).is_none());
-    let open = parking_lot::Mutex::new(open);
+    let rounds = parking_lot::Mutex::new(faults.chunks(ROUND).enumerate());
     let work = || {
-        for (seed, faults) in std::iter::from_fn(|| open.lock().next()) {
+        for (seed, faults) in std::iter::from_fn(|| rounds.lock().next()) {
             println!("round {seed}: {} orders, and none is lost", run_round(seed, faults));
-            passed.record(&seed.to_string(), "").unwrap();
         }
     };
     thread::scope(|scope| (0..ROUNDS_AT_ONCE).for_each(|_| _ = scope.spawn(work)));

@@ -11,14 +11,12 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::failure::Failure;
-use crate::journal::Journal;
-use crate::kills::Kills;
 use crate::list::{Mutant, Test};
 use crate::tree::Tree;
 use crate::trial::{FOREVER, MODEL_TIME_MAX, Outcome, Workshop, limit};
 
 /// The tests of so many mutants run unmutated in a row, and share a build. A larger batch saves builds. A smaller one
-/// brings the first verdict earlier, so that a run with a short time limit gets on.
+/// brings the first verdict earlier.
 const BATCH_PER_JOB: usize = 8;
 
 /// What has become of a mutant.
@@ -45,8 +43,6 @@ pub(crate) fn run<'a>(
     root: &Path,
     mutants: &[&'a Mutant],
     jobs: usize,
-    journal: &Journal,
-    kills: &Kills,
 ) -> Result<Vec<Judged<'a>>, Failure> {
     let folder = root.join("target/seeded");
     let logs = folder.join("logs");
@@ -73,11 +69,6 @@ pub(crate) fn run<'a>(
         results.extend(in_parallel(&workshops, batch.to_vec(), |workshop, mutant| {
             let result = judge(workshop, mutant, &times, &display)?;
             display.report(mutant.name.as_str(), &result.verdict.to_string());
-            if matches!(result.verdict, Verdict::Killed { .. }) {
-                // By the copy, since the source may have changed meanwhile.
-                kills.record(mutant, workshop.tree.folder())?;
-                journal.record(&mutant.name, "").map_err(Failure::Journal)?;
-            }
             Ok(result)
         })?);
     }

@@ -1,25 +1,23 @@
 //! The command line: which mutants, and how many at once.
 
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::Path;
 
-use clap::builder::PossibleValuesParser;
-use clap::{Args, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 
 use crate::failure::Failure;
-use crate::kills::Kills;
-use crate::list::{LAYERS, List, Mutant};
+use crate::list::{List, Mutant};
 
 const EXAMPLES: &str = "\
 Examples:
-  cargo seeded                      all of them
-  cargo seeded list                 what there is: what each breaks, and what has to kill it
-  cargo seeded check                is each text still there, once? Builds nothing
-  cargo seeded gate slot            the mutants with one of these words in their names
-  cargo seeded --layer node         the mutants in the files of one layer
-  cargo seeded --sample 6           six of them, from all over the engine
-  cargo seeded --remember target/k  only those whose file or test has changed since the last such run
-  cargo seeded --jobs 4             four at once, each in a copy of its own
+  cargo seeded              all of them
+  cargo seeded list         what there is: what each breaks, and what has to kill it
+  cargo seeded check        is each text still there, once? Builds nothing
+  cargo seeded gate slot    the mutants with one of these words in their names
+  cargo seeded src/journal  the mutants in this directory or file
+  cargo seeded --jobs 4     four at once, each in a copy of its own
+
+A mutant guards a concurrent protocol, or what is stored on a disk or in a stream. Other code has none.
 
 What a test has said is in target/seeded/logs afterwards.
 
@@ -38,8 +36,12 @@ the list is wrong (a mutant that does not compile, too), or a test fails without
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
-    #[command(flatten)]
-    what: What,
+    /// Run only the mutants with one of these words in their names, or in one of these paths.
+    #[arg(value_name = "WORD|PATH")]
+    filters: Vec<String>,
+    /// How many are tried at once. By default two, or one on a single core.
+    #[arg(long, value_name = "N")]
+    jobs: Option<NonZeroUsize>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -50,48 +52,30 @@ pub(crate) enum Command {
     Check,
 }
 
-#[derive(Debug, Args)]
-struct What {
-    /// Run only the mutants with one of these words in their names.
-    name: Vec<String>,
-    /// Run only the mutants in the files of this layer.
-    #[arg(long, value_parser = PossibleValuesParser::new(LAYERS), conflicts_with = "name")]
-    layer: Option<String>,
-    /// How many are tried at once. By default two, or one on a single core.
-    #[arg(long, value_name = "N")]
-    jobs: Option<NonZeroUsize>,
-    /// Run at most this many, spread evenly over the chosen mutants.
-    #[arg(long, value_name = "N")]
-    sample: Option<NonZeroUsize>,
-    /// Record the kills in this folder, and leave out a killed mutant until its file or its test changes.
-    #[arg(long, value_name = "FOLDER")]
-    remember: Option<PathBuf>,
-}
-
 impl Cli {
     pub(crate) fn jobs(&self) -> usize {
         // Each job has a folder of builds, and one build keeps little more than one core busy.
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        self.what.jobs.map_or_else(|| cores.min(2), NonZeroUsize::get)
-    }
-
-    pub(crate) fn kills(&self) -> Kills {
-        Kills(self.what.remember.clone())
+        self.jobs.map_or_else(|| cores.min(2), NonZeroUsize::get)
     }
 
     /// What is asked for, in the order of the list.
     pub(crate) fn choose<'a>(&self, list: &'a List) -> Result<Vec<&'a Mutant>, Failure> {
-        let What { name: words, layer, sample, .. } = &self.what;
-        let has = |mutant: &Mutant, word: &String| mutant.name.contains(word.as_str());
-        if let Some(word) = words.iter().find(|word| !list.mutants.iter().any(|at| has(at, word))) {
-            return Err(Failure::Unknown(word.clone()));
+        for filter in &self.filters {
+            if !list.mutants.iter().any(|mutant| selects(filter, mutant)) {
+                return Err(Failure::Unknown(filter.clone()));
+            }
         }
-        let is_asked = |at: &&Mutant| words.is_empty() || words.iter().any(|word| has(at, word));
-        let is_in_layer = |at: &&Mutant| layer.as_ref().is_none_or(|layer| layer == at.layer());
-        let asked: Vec<_> = list.mutants.iter().filter(is_asked).filter(is_in_layer).collect();
-        let count = sample.map_or(asked.len(), NonZeroUsize::get).min(asked.len());
-        Ok((0..count).map(|nth| asked[nth * asked.len() / count]).collect())
+
+        let is_asked = |mutant: &&Mutant| {
+            self.filters.is_empty() || self.filters.iter().any(|filter| selects(filter, mutant))
+        };
+        Ok(list.mutants.iter().filter(is_asked).collect())
     }
+}
+
+fn selects(filter: &str, mutant: &Mutant) -> bool {
+    mutant.name.contains(filter) || Path::new(&mutant.file).starts_with(filter)
 }
 
 #[cfg(test)]
@@ -117,23 +101,12 @@ mod tests {
     }
 
     #[test]
-    fn the_layers_share_all_mutants() {
-        let of_layers = LAYERS.map(|layer| chosen(&["--layer", layer]).unwrap());
-        assert!(of_layers.iter().all(|names| !names.is_empty()));
-        let (mut together, mut all) = (of_layers.concat(), chosen(&[]).unwrap());
-        together.sort();
-        all.sort();
-        assert_eq!(together, all);
-    }
-
-    #[test]
-    fn a_sample_is_spread() {
-        let all = chosen(&[]).unwrap();
-        let sample = chosen(&["--sample", "5"]).unwrap();
-        assert_eq!(sample.len(), 5);
-        let place = |name: &String| all.iter().position(|other| other == name).unwrap();
-        let places: Vec<_> = sample.iter().map(place).collect();
-        assert!(places.windows(2).all(|pair| pair[1] - pair[0] >= all.len() / 5), "{places:?}");
-        assert_eq!(chosen(&["--sample", "10000"]).unwrap(), all);
+    fn a_path_chooses_the_mutants_of_a_file_or_a_directory() {
+        let of_file = chosen(&["src/journal/files/recovery.rs"]).unwrap();
+        let of_directory = chosen(&["src/journal"]).unwrap();
+        assert!(of_file.len() < of_directory.len());
+        assert!(of_file.iter().all(|name| of_directory.contains(name)));
+        assert!(of_directory.iter().all(|name| name.starts_with("journal-")));
+        assert!(chosen(&["src/jour"]).is_err());
     }
 }

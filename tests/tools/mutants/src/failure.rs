@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 pub(crate) enum Failure {
     /// Something is wrong with the list.
     List(Vec<String>),
-    /// No mutant has this in its name.
+    /// No mutant has this word in its name, or a file below this path.
     Unknown(String),
     /// A file or a folder could not be read or written.
     File(PathBuf, io::Error),
@@ -19,8 +19,6 @@ pub(crate) enum Failure {
     Busy(PathBuf),
     /// Without any mutant tests fail, or cannot be built.
     Sound(Vec<String>),
-    /// The journal could not be read or written.
-    Journal(io::Error),
     /// The table could not be written.
     Output(io::Error),
 }
@@ -46,7 +44,10 @@ impl fmt::Display for Failure {
                 write!(f, "the list of mutants is wrong:\n  {}", wrong.join("\n  "))
             }
             Self::Unknown(word) => {
-                write!(f, "no mutant has `{word}` in its name; `cargo seeded list` names them")
+                write!(
+                    f,
+                    "`{word}` selects no mutant; `cargo seeded list` has their names and files"
+                )
             }
             Self::File(path, error) => write!(f, "{}: {error}", path.display()),
             Self::Program(program, error) => write!(f, "`{program}` does not start: {error}"),
@@ -56,7 +57,6 @@ impl fmt::Display for Failure {
             Self::Sound(wrong) => {
                 write!(f, "without any mutant, which proves nothing:\n  {}", wrong.join("\n  "))
             }
-            Self::Journal(error) => write!(f, "the file of MAINSPRING_JOURNAL: {error}"),
             Self::Output(error) => write!(f, "the table could not be written: {error}"),
         }
     }

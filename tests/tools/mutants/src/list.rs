@@ -59,10 +59,9 @@ pub(crate) enum Suite {
 }
 
 /// The suites that a test's name begins with.
-const NAMED_SUITES: [(&str, Suite); 10] = [
+const NAMED_SUITES: [(&str, Suite); 9] = [
     ("loom", Suite::Loom),
     ("histories", Suite::Histories),
-    ("suspended", Suite::Layer("suspended", "")),
     ("supervise", Suite::Layer("supervise", "net")),
     ("journal", Suite::Layer("journal", "journal")),
     ("standby", Suite::Layer("standby", "jetstream")),
@@ -131,10 +130,6 @@ impl List {
             for test in mutant.killed_by.iter().filter(|test| !test.exists(&self.root)) {
                 complain(format!("there is no test {test}"));
             }
-            // For the mutants of a layer, `.ci/long` watches only the tests of that layer.
-            for test in mutant.killed_by.iter().filter(|test| test.layer() != mutant.layer()) {
-                complain(format!("{test} is no test of the layer {}", mutant.layer()));
-            }
         }
         if wrong.is_empty() { Ok(()) } else { Err(Failure::List(wrong)) }
     }
@@ -145,17 +140,7 @@ fn is_name(name: &str) -> bool {
     name.split('-').all(is_word)
 }
 
-/// The layers that have mutants. Each is a folder of `src/`.
-pub(crate) const LAYERS: [&str; 6] = ["engine", "supervise", "journal", "node", "object", "sp"];
-
 impl Mutant {
-    /// The layer of its file. A file below all layers counts for the layer of the mutant's first test.
-    pub(crate) fn layer(&self) -> &'static str {
-        let folder = self.file.split('/').nth(1);
-        let of_file = LAYERS.into_iter().find(|&layer| Some(layer) == folder);
-        of_file.or_else(|| self.killed_by.first().map(Test::layer)).unwrap_or("engine")
-    }
-
     /// The text with the mistake in it.
     pub(crate) fn apply(&self, text: &str) -> Result<String, String> {
         if self.from == self.to {
@@ -181,19 +166,8 @@ impl Test {
     }
 
     /// The folder of its program, from the root of the repository.
-    pub(crate) fn folder(&self) -> String {
+    fn folder(&self) -> String {
         if self.is_model() { "loom-tests".to_owned() } else { format!("tests/{}", self.program()) }
-    }
-
-    /// The layer that its program tests.
-    fn layer(&self) -> &'static str {
-        match self.program() {
-            "loom" | "suspended" => "engine",
-            "histories" => "node",
-            "standby" => "journal",
-            "tree" => "object",
-            layer => layer,
-        }
     }
 
     pub(crate) fn is_model(&self) -> bool {
@@ -274,15 +248,12 @@ mod tests {
     #[test]
     fn what_is_wrong_with_a_list_is_told_at_once() {
         let mut list = List::load().unwrap();
-        list.mutants.truncate(3);
+        list.mutants.truncate(2);
         list.mutants[0].from.push_str("never written");
         list.mutants[1].killed_by = vec!["whole::promises::no_such".to_owned().try_into().unwrap()];
-        let of_nodes = "histories::every_history_keeps_the_promises".to_owned();
-        list.mutants[2].killed_by = vec![of_nodes.try_into().unwrap()];
         let Err(Failure::List(wrong)) = list.check() else { panic!("nothing is wrong") };
         assert!(wrong[0].contains("not there any more"), "{wrong:?}");
         assert!(wrong[1].contains("no test whole::promises::no_such"), "{wrong:?}");
-        assert!(wrong[2].contains("no test of the layer engine"), "{wrong:?}");
     }
 
     #[test]

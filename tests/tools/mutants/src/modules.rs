@@ -53,16 +53,6 @@ impl Test {
             text.contains(&format!("fn {}()", self.name))
         }
     }
-
-    /// Returns the text of the test's module, and of the modules that it uses. A test in `main.rs` can use them all.
-    pub(crate) fn source(&self, root: &Path) -> Vec<String> {
-        let folder = root.join(self.folder());
-        let main = text_of(&folder, "main");
-        let is_in_main = self.is_in("main", &main);
-        let used =
-            used_modules(&main, &folder, |module, text| is_in_main || self.is_in(module, text));
-        used.into_values().chain(is_in_main.then(|| main.clone())).collect()
-    }
 }
 
 /// Returns for each line of a `main.rs` the module whose file it declares. In `mod folder { … }` it is `folder::file`.

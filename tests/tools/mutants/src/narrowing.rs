@@ -74,9 +74,6 @@ mod tests {
 
         let modules = modules_for(loom, "loom::o1_dense");
         let has = |module: &str| modules.iter().any(|kept| kept == module);
-        assert!(
-            has("promises") && has("harness") && has("journal") && !has("slots"),
-            "{modules:?}"
-        );
+        assert!(has("promises") && has("harness") && has("weaken") && !has("slots"), "{modules:?}");
     }
 }

@@ -165,8 +165,7 @@ impl Workshop {
             false => command.args(["--exact", &test.name]),
         };
         command.current_dir(self.tree.folder()).env("RUST_BACKTRACE", "0").stdin(Stdio::null());
-        // With the journal, a mutant's histories would count as passed once the unmutated ones have.
-        command.env("MAINSPRING_HISTORIES", HISTORIES).env_remove("MAINSPRING_JOURNAL");
+        command.env("MAINSPRING_HISTORIES", HISTORIES);
         command.stdout(self.log(log)?).stderr(self.log(log)?);
         let fails = |error| Failure::Program(program.path.display().to_string(), error);
         let began = Instant::now();
