@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime};
 
@@ -36,14 +37,15 @@ pub(crate) struct Inode {
     /// What a read returns.
     cached: Vec<u8>,
     durable: Vec<u8>,
-    dirty: BTreeSet<usize>,
+    /// The pages of each write since the last sync.
+    dirty: Vec<Range<usize>>,
 }
 
 impl Inode {
-    fn write_back(&mut self, page: usize) {
-        let range = page * PAGE..((page + 1) * PAGE).min(self.cached.len());
+    fn write_back(&mut self, pages: Range<usize>) {
+        let range = pages.start * PAGE..(pages.end * PAGE).min(self.cached.len());
         if !range.is_empty() {
-            self.durable.resize(self.durable.len().max(range.end), 0);
+            extend_with_zeros(&mut self.durable, range.end);
             self.durable[range.clone()].copy_from_slice(&self.cached[range]);
         }
     }
@@ -51,12 +53,22 @@ impl Inode {
     fn write_back_some(&mut self, rng: &mut fastrand::Rng) {
         // None, a third, two thirds, or all.
         let share = rng.u8(0..=3);
-        for page in std::mem::take(&mut self.dirty) {
+        for page in BTreeSet::from_iter(self.dirty.drain(..).flatten()) {
             if rng.u8(0..3) < share {
-                self.write_back(page);
+                self.write_back(page..page + 1);
             }
         }
     }
+
+    fn write_back_size(&mut self) {
+        extend_with_zeros(&mut self.durable, self.cached.len());
+        self.durable.truncate(self.cached.len());
+    }
+}
+
+/// Makes `bytes` at least `len` long. In an unoptimised build, `resize` would make a call for each byte.
+fn extend_with_zeros(bytes: &mut Vec<u8>, len: usize) {
+    bytes.extend_from_slice(&vec![0; len.saturating_sub(bytes.len())]);
 }
 
 /// One atomic change of names: each gets this file, or is removed.
@@ -206,7 +218,7 @@ impl Simulated {
         for inode in &mut state.inodes {
             inode.write_back_some(&mut rng);
             if rng.bool() {
-                inode.durable.resize(inode.cached.len(), 0);
+                inode.write_back_size();
             }
             inode.cached = inode.durable.clone();
         }
@@ -427,10 +439,9 @@ impl DiskFile for Handle {
         let (mut inode, Outcome { result, mut rng, .. }) = self.change("write")?;
         let len = if result.is_ok() { bytes.len() } else { rng.usize(..=bytes.len()) };
         let (start, end) = (offset as usize, offset as usize + len);
-        let missing = end.saturating_sub(inode.cached.len());
-        inode.cached.extend_from_slice(&vec![0; missing]);
+        extend_with_zeros(&mut inode.cached, end);
         inode.cached[start..end].copy_from_slice(&bytes[..len]);
-        inode.dirty.extend(start / PAGE..end.div_ceil(PAGE));
+        inode.dirty.push(start / PAGE..end.div_ceil(PAGE));
         result
     }
 
@@ -449,9 +460,8 @@ impl DiskFile for Handle {
 
         let (mut inode, Outcome { result, is_killed, mut rng }) = self.change("sync")?;
         if result.is_ok() {
-            std::mem::take(&mut inode.dirty).into_iter().for_each(|page| inode.write_back(page));
-            let size = inode.cached.len();
-            inode.durable.resize(size, 0);
+            std::mem::take(&mut inode.dirty).into_iter().for_each(|pages| inode.write_back(pages));
+            inode.write_back_size();
         } else if !is_killed {
             inode.write_back_some(&mut rng);
             *self.has_failed_sync.lock() = true;

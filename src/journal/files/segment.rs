@@ -500,7 +500,10 @@ impl Window {
         // A large block is followed by the header of the next one, which then needs no read of its own.
         let wanted = (len + BlockHeader::BYTES).max(READ_BYTES) as u64;
         let wanted = (wanted.min(limit.saturating_sub(offset)) as usize).max(self.len);
-        if self.buffer.len() < wanted {
+        if self.buffer.is_empty() {
+            // The allocator need not write these zeros, so a short segment touches few pages.
+            self.buffer = vec![0; wanted];
+        } else if self.buffer.len() < wanted {
             // In place: the page faults of a new buffer cost more than a read.
             self.buffer.reserve_exact(wanted - self.buffer.len());
             self.buffer.resize(wanted, 0);
