@@ -43,9 +43,9 @@ sanitized() {
         CARGO_PROFILE_DEV_DEBUG=line-tables-only cargo "$@"
 }
 
-# The release that programs and nodes are upgraded from: 0.1.3.
+# The release that programs and nodes are upgraded from: 0.2.0.
 # shellcheck disable=SC2034 # the scripts read it
-release=b14ede77
+release=2d60ea02
 
 # Prints the whole name of a commit. A shallow clone lacks the release.
 commit_of() {

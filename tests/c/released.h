@@ -1,4 +1,4 @@
-/* The header of commit b14ede77, without its comments and its version.
+/* The header of commit 2d60ea02, without its comments and its version.
  * tests/header.rs checks that mainspring.h keeps all of it. */
 #ifndef MAINSPRING_H
 #define MAINSPRING_H
@@ -197,6 +197,7 @@ enum mainspring_status mainspring_node_leave(const struct mainspring_node *node,
                                              uint64_t within_ms,
                                              struct mainspring_pending **out);
 enum mainspring_status mainspring_node_free(struct mainspring_node *node);
+enum mainspring_status mainspring_node_abort(struct mainspring_node *node);
 enum mainspring_status mainspring_topic_publisher(const struct mainspring_topic *topic, struct mainspring_sender **out);
 enum mainspring_status mainspring_topic_subscribe(const struct mainspring_topic *topic,
                                                   struct mainspring_receiver **out);
@@ -212,6 +213,7 @@ enum mainspring_status mainspring_topic_running_subscribers(const struct mainspr
                                                             uint64_t within_ms,
                                                             struct mainspring_pending **out);
 enum mainspring_status mainspring_topic_flush(const struct mainspring_topic *topic, struct mainspring_pending **out);
+enum mainspring_status mainspring_topic_forget_pool(const struct mainspring_topic *topic, mainspring_text name);
 enum mainspring_status mainspring_topic_free(struct mainspring_topic *topic);
 enum mainspring_status mainspring_pending_wait(const struct mainspring_pending *pending,
                                                int64_t timeout_ms,
@@ -233,6 +235,12 @@ enum mainspring_status mainspring_receiver_recv_batch(const struct mainspring_re
                                                       int64_t timeout_ms,
                                                       const struct mainspring_waiter *waiter,
                                                       size_t *count);
+enum mainspring_status mainspring_receiver_collect(const struct mainspring_receiver *receiver,
+                                                   size_t max,
+                                                   int64_t timeout_ms,
+                                                   const struct mainspring_waiter *waiter,
+                                                   const struct mainspring_event **messages,
+                                                   size_t *count);
 enum mainspring_status mainspring_receiver_missed(const struct mainspring_receiver *receiver, uint64_t *out);
 enum mainspring_status mainspring_receiver_handled(const struct mainspring_receiver *receiver);
 enum mainspring_status mainspring_receiver_repeats(const struct mainspring_receiver *receiver, uint32_t *out);

@@ -262,7 +262,6 @@ static void a_batch_is_handled_by_its_handler_without_a_stage(void) {
     OK(mainspring_receiver_free(worker));
 }
 
-#ifndef RELEASED_HEADER
 static void a_pool_repeats_a_collected_batch_unless_its_worker_has_asked_again(void) {
     mainspring_receiver *first = subscribe(LIST("pool=writers"));
     const mainspring_event *jobs;
@@ -293,7 +292,6 @@ static void a_flush_fails_once_for_the_jobs_of_a_pool_that_is_forgotten(void) {
     }
     OK(mainspring_receiver_free(auditor));
 }
-#endif
 
 static void a_pool_repeats_the_batch_that_a_stage_has_not_declared(void) {
     mainspring_receiver *first = subscribe(LIST("pool=writers", "stage=true"));
@@ -430,10 +428,8 @@ int main(void) {
     with_topic("handled", NULL, a_message_is_handled_without_the_next_one);
     with_topic("jobs", LIST("redeliver=3", "require_pool=workers"), a_pool_repeats_the_jobs_that_are_not_finished);
     with_topic("batches", NULL, a_batch_is_handled_by_its_handler_without_a_stage);
-#ifndef RELEASED_HEADER
     with_topic("collected", NULL, a_pool_repeats_a_collected_batch_unless_its_worker_has_asked_again);
     with_topic("forgotten", LIST("require_pool=printers"), a_flush_fails_once_for_the_jobs_of_a_pool_that_is_forgotten);
-#endif
     with_topic("rows", NULL, a_pool_repeats_the_batch_that_a_stage_has_not_declared);
     with_topic("staged", LIST("slow=skip"), no_call_that_receives_finishes_the_messages_of_a_stage);
     with_topic("drained", LIST("redeliver=0"), a_stage_drains_when_it_has_declared_its_messages);
@@ -443,11 +439,7 @@ int main(void) {
     OK(mainspring_node_free(here));
     FAILS(CLOSED, LEFT, ask("late", LONG));
     OK(mainspring_service_free(asking));
-#ifdef RELEASED_HEADER
-    OK(mainspring_node_free(there));
-#else
     OK(mainspring_node_abort(there));
-#endif
     OK(mainspring_waiter_free(waiter));
     OK(mainspring_engine_free(engine));
     return 0;
