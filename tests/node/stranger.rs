@@ -20,8 +20,8 @@ use super::support::{LONG, done, wait_for};
 
 pub(crate) const SOON: Duration = Duration::from_secs(20);
 
-/// What a node states behind its first frame: the five abilities, and no long name.
-pub(crate) const INTRODUCTION: [u8; 2] = [0b1_1111, 0];
+/// What a node states behind its first frame: the revision of its protocol, and no long name.
+pub(crate) const INTRODUCTION: [u8; 2] = [31, 0];
 /// An offer that names the codec `postcard`, and no shape. Messages then travel as plain postcard.
 pub(crate) const OFFER: &[(u8, &str)] = &[(2, "postcard")];
 

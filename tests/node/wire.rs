@@ -1,4 +1,4 @@
-//! The handshake refuses a node that lacks an ability, and the reasons on the wire keep their numbers.
+//! The handshake refuses a node with an outdated protocol, and the reasons on the wire keep their numbers.
 
 use std::net::SocketAddr;
 
@@ -15,9 +15,8 @@ use super::support::{LONG, wait_for};
 
 const WINDOW: u32 = 1 << 20;
 
-/// No introduction, abilities without the optional name, and all abilities but one.
-const OUTDATED: [&[u8]; 7] =
-    [&[], &[0b11], &[0b1_1110, 0], &[0b1_1101, 0], &[0b1_1011, 0], &[0b1_0111, 0], &[0b0_1111, 0]];
+/// No introduction, a revision without the optional name, and the revision before ours.
+const OUTDATED: [&[u8]; 3] = [&[], &[31], &[30, 0]];
 
 /// The variant 1 of `Welcome` and of `Subscribed`, with the number and the fields of a refusal.
 fn refused(number: u8, fields: impl Serialize) -> Vec<u8> {
@@ -30,12 +29,12 @@ fn assert_outdated(node: &Node, has_dialled: bool) {
     let event = wait_for(&mut node.events(), |it| matches!(it, Event::Refused { .. }));
     let Event::Refused { has_asked, reason, .. } = &event else { unreachable!() };
     assert_eq!((reason, *has_asked), (&Refusal::Outdated, has_dialled));
-    assert!(event.to_string().ends_with("upgrade that node to 0.1.3 first"), "{event}");
+    assert!(event.to_string().ends_with("upgrade that node first"), "{event}");
     assert_eq!(node.stats().peers, []);
 }
 
 #[test]
-fn a_dialler_that_lacks_an_ability_is_refused() {
+fn a_dialler_with_a_lower_revision_is_refused() {
     let credentials = Credentials::new();
     for introduction in OUTDATED {
         let here = credentials.builder("here").start(&Engine::new()).unwrap();
@@ -48,7 +47,7 @@ fn a_dialler_that_lacks_an_ability_is_refused() {
 }
 
 #[test]
-fn a_dialled_node_that_lacks_an_ability_is_refused() {
+fn a_dialled_node_with_a_lower_revision_is_refused() {
     let (credentials, runtime) = (Credentials::new(), runtime());
     let _entered = runtime.enter();
     for introduction in OUTDATED {
@@ -59,7 +58,7 @@ fn a_dialled_node_that_lacks_an_ability_is_refused() {
         let answering = async {
             let connection = endpoint.accept().await.unwrap().await.unwrap();
             let (mut send, mut recv) = connection.accept_bi().await.unwrap();
-            assert!(read_frame(&mut recv).await.ends_with(&[0b1_1111, 0]));
+            assert!(read_frame(&mut recv).await.ends_with(&[31, 0]));
             let welcome = extended_frame(&(0_u8, ("stranger", 1_u64), address), introduction);
             send.write_all(&welcome).await.unwrap();
             connection.closed().await;
@@ -70,12 +69,12 @@ fn a_dialled_node_that_lacks_an_ability_is_refused() {
 }
 
 #[test]
-fn a_node_states_five_abilities_and_accepts_further_ones() {
+fn a_node_states_its_revision_and_accepts_a_higher_one() {
     let credentials = Credentials::new();
     let here = credentials.builder("here").start(&Engine::new()).unwrap();
-    let hello = Hello { introduction: &[0b111_1111, 0, 9, 9], ..HELLO };
+    let hello = Hello { introduction: &[32, 0, 9, 9], ..HELLO };
     let stranger = Stranger::greet(&credentials, here.address(), WINDOW, &hello);
-    let welcome = (0_u8, here.id(), here.address(), [0b1_1111_u8, 0]);
+    let welcome = (0_u8, here.id(), here.address(), [31_u8, 0]);
     assert_eq!(stranger.welcome, postcard::to_vec(&welcome).unwrap());
     wait_for(&mut here.events(), |it| matches!(it, Event::Connected { .. }));
 }

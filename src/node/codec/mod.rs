@@ -1,7 +1,8 @@
 //! Messages as bytes. A message arrives with an equal value, or it is refused with a reason.
 //!
 //! The two ends of a link exchange offers, and each derives its format from both. Without a named codec, a message is
-//! in postcard if it fits a shape that both ends have, and in CBOR otherwise. `docs/wire.md` has the bytes.
+//! in postcard if it fits a shape that both ends have, and in CBOR otherwise. `docs/internals/wire.md` has the
+//! bytes.
 //! Postcard, CBOR, JSON and the shapes are in `src/codec`.
 //!
 //! | File | Subject |

@@ -1,4 +1,4 @@
-//! What travels on a stream of the kind `MONITOR`. `docs/wire.md` has the bytes.
+//! What travels on a stream of the kind `MONITOR`. `docs/internals/wire.md` has the bytes.
 
 use quinn::SendStream;
 use serde::{Deserialize, Serialize};

@@ -20,7 +20,7 @@ pub(super) enum RefusalCode {
     Undecodable { topic: String, error: String },
     Objects(String),
     OtherCodec { topic: String, expected: String, found: String },
-    // No node may send this one: its peer could not read it.
+    // No node sends this one: an outdated dialler gets `OtherProtocol`.
     Outdated,
     Service { topic: String },
 }

@@ -9,7 +9,7 @@
 //!                                 └──────── acknowledged, wanted clock ◀───┘
 //! ```
 //!
-//! `packer` has the memory of short chunks and messages. `docs/wire.md` has the bytes.
+//! `packer` has the memory of short chunks and messages. `docs/internals/wire.md` has the bytes.
 
 mod incoming;
 mod outgoing;
