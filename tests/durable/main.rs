@@ -20,4 +20,5 @@ mod model;
 mod released;
 mod snapshots;
 mod timers;
+mod upgraded;
 mod versions;

@@ -1,15 +1,25 @@
 //! Version 1 of what a machine stores keeps opening.
 //!
 //! `version_1/` is the folder of a `Bank` after a crash. Its snapshot at 3 has keys, events and a timer, and each
-//! record behind it has a digest. Never write these files again.
+//! record behind it has a digest. Never write these files again. `upgraded` describes `version_1_upgraded/`.
 
 use std::fs;
 use std::path::Path;
 
-use mainspring::journal::durable::{CallError, Durable, Replay, snapshot_to_json};
+use mainspring::journal::durable::{CallError, Durable, Error, Replay, snapshot_to_json};
 use mainspring::journal::latest_snapshot;
 
-use crate::bank::{Bank, Event, Input, Note, Receipt, assert_fails, drain};
+use crate::bank::{
+    Bank, Branch, Event, Input, Note, Receipt, assert_fails, crash, drain, snapshots,
+};
+use crate::disk::Simulated;
+use crate::upgraded::{self, assert_recovered, assert_timers_fire, disk_with};
+
+const UPGRADED: &str = "tests/durable/version_1_upgraded";
+
+fn open_branch(disk: &Simulated) -> Durable<Branch> {
+    disk.folder().durable(|| unreachable!()).open().unwrap()
+}
 
 #[test]
 fn the_folder_of_version_1_opens_with_its_digests_keys_and_events() {
@@ -45,4 +55,56 @@ fn the_folder_of_version_1_opens_with_its_digests_keys_and_events() {
             .eq((1..).zip([5, 7, 0, -20, 1].map(Event::Added)))
     );
     assert_eq!(bank.read(|bank| (bank.balance, bank.loans.len())).unwrap(), (-7, 1));
+}
+
+#[test]
+fn a_killed_machine_of_0_2_0_opens_with_its_keys_events_and_timers() {
+    let disk = disk_with(UPGRADED);
+    assert_eq!(snapshots(&disk), [0, 2, 4, 6]);
+    let branch = open_branch(&disk);
+    assert_recovered(&branch);
+    assert_timers_fire(&branch, &disk);
+}
+
+#[test]
+fn a_machine_of_0_2_0_opens_from_the_snapshot_before_its_upgrade() {
+    let disk = disk_with(UPGRADED);
+    disk.put("00000000000000000006.snapshot", None);
+    assert_eq!(snapshots(&disk), [0, 2, 4]);
+    let branch = open_branch(&disk);
+    assert_recovered(&branch);
+    assert_timers_fire(&branch, &disk);
+}
+
+#[test]
+fn what_0_2_0_has_stored_outlasts_a_further_crash_and_a_new_snapshot() {
+    let disk = disk_with(UPGRADED);
+    let disk = crash(open_branch(&disk), &disk);
+    let branch = open_branch(&disk);
+    assert_recovered(&branch);
+    branch.close().unwrap();
+    assert!(snapshots(&disk).last() >= Some(&10));
+
+    let branch = open_branch(&disk);
+    assert_recovered(&branch);
+    assert_timers_fire(&branch, &disk);
+}
+
+#[test]
+fn each_version_replays_its_records_of_0_2_0() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join(UPGRADED);
+    let mut events = Vec::new();
+
+    let mut bank = Replay::<Bank>::open(&directory, 0.into()).unwrap();
+    for _ in 1..=4 {
+        events.extend(bank.try_recv().unwrap().unwrap().events);
+    }
+    assert_fails!(bank.try_recv(), Error::OtherMachine { .. });
+
+    let mut branch = Replay::<Branch>::open(&directory, bank.position()).unwrap();
+    while let Some(step) = branch.try_recv().unwrap() {
+        events.extend(step.events);
+    }
+    assert_eq!((branch.position().get(), branch.state().bank.balance), (10, 523));
+    assert_eq!(events, upgraded::events());
 }

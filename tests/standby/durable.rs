@@ -16,7 +16,7 @@ fn standby(machine: &Machine, rules: Rules) -> Durable<Bank> {
 }
 
 /// Moves the clock of a standby until it has taken over.
-fn take_over<M: StateMachine>(machine: &Machine, standby: &Durable<M>) {
+pub(crate) fn take_over<M: StateMachine>(machine: &Machine, standby: &Durable<M>) {
     let began = Instant::now();
     while within(Duration::from_millis(1), standby.wait_for_role_async(Role::Writer))
         .transpose()

@@ -26,6 +26,8 @@ mod skipped;
 #[expect(dead_code, reason = "the tests of the plain journal need more of it")]
 #[path = "../journal/support.rs"]
 mod support;
+#[path = "../durable/upgraded.rs"]
+mod upgraded;
 
 mod crashes;
 mod decoding;

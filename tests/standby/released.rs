@@ -3,21 +3,33 @@
 //! `version_1/` has the upload of `tests/journal/version_1` in small pieces, and then a writer's records, snapshot and
 //! prune. Each line of `messages` has a subject and its message. `stream` is that writer's file. `mirror/` is the
 //! folder that a mirror of commit f014628c made from these messages. Never write these files again.
+//!
+//! `version_1_upgraded/` has the stream of the machine that `upgraded` describes, from a real server. `Branch` took
+//! over from the killed `Bank`, and `writer/` is its directory after its own kill. Never write these again, either.
 
 use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
+use mainspring::journal::durable::Durable;
 use mainspring::journal::server_calls::Label;
 use mainspring::journal::{Error, Mirror, Postcard, StreamRefusal};
 
+use crate::bank::Branch;
 use crate::decoding::check_bytes;
+use crate::durable::take_over;
 use crate::machine::Machine;
 use crate::simulation::World;
 use crate::support::{assert_fails, drain, engine_after, messages_of};
+use crate::upgraded::{assert_recovered, assert_timers_fire, disk_with, empty_disk};
 
 pub(crate) fn version_1() -> impl Iterator<Item = (&'static str, Bytes)> {
-    include_str!("version_1/messages").lines().map(|line| {
+    parse(include_str!("version_1/messages"))
+}
+
+/// Returns the subject and the message of each line.
+fn parse(messages: &str) -> impl Iterator<Item = (&str, Bytes)> {
+    messages.lines().map(|line| {
         let (subject, hex) = line.split_once(' ').unwrap();
         let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
         (subject, (0..hex.len()).step_by(2).map(byte).collect())
@@ -35,13 +47,27 @@ pub(crate) fn assert_records_of_version_1(mirror: &Mirror) {
 }
 
 fn world_of_version_1() -> World {
+    world_of(version_1())
+}
+
+fn world_of(messages: impl Iterator<Item = (&'static str, Bytes)>) -> World {
     let world = World::default();
-    for (index, (subject, bytes)) in (1..).zip(version_1()) {
+    for (index, (subject, bytes)) in (1..).zip(messages) {
         let mut stored = world.lock();
         stored.token = u64::from_str_radix(subject.split('.').nth(2).unwrap(), 16).ok();
-        stored.messages.insert(index, (Label::Data, bytes));
+        stored.messages.insert(index, (label_of(subject), bytes));
     }
     world
+}
+
+fn label_of(subject: &str) -> Label {
+    match Vec::from_iter(subject.split('.').skip(3))[..] {
+        ["segment", number] => Label::Segment(number.parse().unwrap()),
+        ["snapshot", number] => Label::Snapshot(number.parse().unwrap()),
+        ["writer"] => Label::Writer,
+        ["data"] => Label::Data,
+        _ => panic!("{subject}"),
+    }
 }
 
 #[test]
@@ -81,6 +107,39 @@ fn the_folder_of_a_mirror_of_version_1_is_kept_and_its_standby_takes_over() {
     journal.wait_for(sender.send_stamped("next".into()).unwrap()).unwrap();
     let (entries, _) = drain(&mut journal.read_after(9.into()).unwrap());
     assert_eq!(messages_of(&entries), ["short".into(), "long ".repeat(20), "next".into()]);
+}
+
+fn world_of_upgraded_machine() -> World {
+    world_of(parse(include_str!("version_1_upgraded/messages")))
+}
+
+fn branch_takes_over(machine: &Machine) -> Durable<Branch> {
+    let builder = machine.disk.folder().durable(|| unreachable!());
+    let branch = builder.stream(machine.stream()).open().unwrap();
+    take_over(machine, &branch);
+    branch
+}
+
+#[test]
+fn a_new_standby_takes_over_from_a_killed_machine_of_0_2_0() {
+    let machine = Machine::with(&world_of_upgraded_machine(), empty_disk());
+    let branch = branch_takes_over(&machine);
+    assert_recovered(&branch);
+    assert_timers_fire(&branch, &machine.disk);
+}
+
+#[test]
+fn a_killed_writer_of_0_2_0_starts_again_in_its_directory_and_hands_over() {
+    let world = world_of_upgraded_machine();
+    let restarted = Machine::with(&world, disk_with("tests/standby/version_1_upgraded/writer"));
+    let branch = branch_takes_over(&restarted);
+    assert_recovered(&branch);
+    branch.close().unwrap();
+
+    let next = Machine::with(&world, empty_disk());
+    let branch = branch_takes_over(&next);
+    assert_recovered(&branch);
+    assert_timers_fire(&branch, &next.disk);
 }
 
 /// Changes one byte of a message, and gives it a right sum again. It is the last message then.
