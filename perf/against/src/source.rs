@@ -75,13 +75,8 @@ impl Source {
         // In a shared folder, cargo takes two packages with one name for the same one.
         let name = format!("against-{}", self.name);
         let package = in_target(&name);
-        let has_old_names = !fs::read_to_string(self.folder.join("CHANGELOG.md"))
-            .unwrap_or_default()
-            .contains("`handle_batch`");
-        let features = if has_old_names { "'old-names'" } else { "" };
         let manifest = format!(
-            "package = {{ name = {name:?}, edition = \"2024\" }}\nworkspace = {{}}\n\
-             features = {{ old-names = [], default = [{features}] }}\n\n[dependencies]\n\
+            "package = {{ name = {name:?}, edition = \"2024\" }}\nworkspace = {{}}\n\n[dependencies]\n\
              mainspring = {{ path = {:?}, features = ['journal', 'tokio'] }}\n{MANIFEST}",
             self.folder.canonicalize()?,
         );

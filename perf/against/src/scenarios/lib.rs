@@ -1,7 +1,7 @@
 //! The rows of `cargo perf against`. Each run of a row is a process, which prints one cost: nanoseconds, or bytes.
 //!
-//! The scenarios use only calls that both the release, b14ede77, and the checkout have. So a further lane comes
-//! from `Engine::sender`. A scenario panics if a message is lost.
+//! The scenarios use only calls that both the release, 2d60ea02, and the checkout have. A scenario panics if a
+//! message is lost.
 //!
 //! `load` has the loops that all share. `streams`, `merges`, `singles`, `tasks`, `crews`, `groups`, `journal` and
 //! `memory` have the scenarios. `affinity` and `logs` belong to `cargo perf`.

@@ -20,8 +20,7 @@ macro_rules! singles {
             Call::Send => $senders[turns.next().unwrap()].send(number).unwrap(),
             Call::SendStamped => _ = $senders[turns.next().unwrap()].send_stamped(number).unwrap(),
         };
-        // In the release, plain sends to different lanes can change places.
-        flood(SHORT, [send], [reader($merge, $call == Call::SendStamped)], 1)
+        flood(SHORT, [send], [reader($merge, true)], 1)
     }};
 }
 

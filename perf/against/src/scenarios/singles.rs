@@ -78,11 +78,9 @@ pub(crate) fn clone_per_message(silent: usize) -> f64 {
 
 /// A new `Sender` sends one message and is dropped.
 pub(crate) fn lane_per_message() -> f64 {
-    let engine = Engine::new();
-    let (_keeps_open, mut receiver) = engine.channel();
-    let address = receiver.address();
+    let (sender, mut receiver) = Engine::new().channel();
     time_each(|number| {
-        engine.sender(&address).unwrap().send(number).unwrap();
+        sender.new_lane().send(number).unwrap();
         assert_eq!(receiver.recv().unwrap().1, number);
         // The receiver finds that the sender has ended.
         assert!(receiver.try_recv().is_err());

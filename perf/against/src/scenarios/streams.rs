@@ -20,10 +20,7 @@ pub(crate) fn batches() -> f64 {
     let send = move |number| assert_eq!(sender.send_batch([number; BATCH]).ok(), Some(BATCH));
     let read = move || {
         let mut count = Count::default();
-        #[cfg(not(feature = "old-names"))]
         while receiver.handle_batch(BATCH, |_, number| count.add(number)).is_ok() {}
-        #[cfg(feature = "old-names")]
-        while receiver.recv_batch(BATCH, |_, number| count.add(number)).is_ok() {}
         count
     };
     flood(SHORT, [send], [read], BATCH) / BATCH as f64
