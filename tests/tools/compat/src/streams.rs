@@ -2,18 +2,79 @@
 
 use std::fs;
 
-use crate::process::{Build, Outcome, expect};
+use crate::process::{Build, Outcome, Process, expect};
 use crate::trials::Trial;
 
-pub(crate) const ALL: [(&str, Trial); 2] = [
+pub(crate) const ALL: [(&str, Trial); 3] = [
     ("mirrors follow saves and prunes, and a standby takes over", mirrors_and_a_standby),
     ("a standby follows a shape that grows, and takes over", a_shape_that_grows),
+    (
+        "a `Durable` takes over from a killed one, with its keys, events and timers",
+        a_killed_durable,
+    ),
 ];
 
+/// Starts a server, and creates a stream from the directory `writer`. Returns the server and the stream's URL.
+fn create_stream(build: &Build<'_>, name: &str) -> Outcome<(Process, String)> {
+    let server =
+        build.start(&std::env::var("NATS_SERVER")?, "-a 127.0.0.1 -p -1 -js -sd server")?;
+    let url = format!("nats://{}/{name}", server.read_note("client connections on ")?);
+    build.command(&format!("journal create {url} writer --replicas 1"))?.succeed()?;
+    Ok((server, url))
+}
+
+/// Gives a [till](crate::typed_durable) each command, and checks its answer.
+fn converse(till: &mut Process, dialogue: &[(&str, &str)]) -> Outcome {
+    for (command, answer) in dialogue {
+        till.write_line(command)?;
+        till.expect_lines(&[answer])?;
+    }
+    Ok(())
+}
+
+fn a_killed_durable(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let (_server, url) = create_stream(from, "till")?;
+    let mut writer = from.typed(&format!("durable {url} writer"))?;
+    writer.expect_lines(&["standing by"])?;
+    converse(&mut writer, &[("pay a 5", "5"), ("save", "saved"), ("pay b 7", "12")])?;
+
+    // The standby loads a snapshot, replays a record, and then follows. The loan is due before the lease ends.
+    let mut standby = to.typed(&format!("durable {url} standby"))?;
+    standby.expect_lines(&["standing by"])?;
+    converse(&mut writer, &[("lend c 100", "112")])?;
+    drop(writer);
+    converse(
+        &mut standby,
+        &[
+            ("events 4", "1: 5, 2: 7, 3: 100, 4: -100"),
+            ("pay a 5", "5"),
+            ("pay b 7", "12"),
+            ("lend c 100", "112"),
+            ("pay a 6", "key reused"),
+            ("pay b 6", "key reused"),
+            ("pay d 1", "13"),
+        ],
+    )?;
+
+    // The first build starts again in the directory that it was killed in, and takes over after a close.
+    let mut restarted = from.typed(&format!("durable {url} writer"))?;
+    restarted.expect_lines(&["standing by"])?;
+    standby.succeed()?;
+    converse(
+        &mut restarted,
+        &[
+            ("pay a 5", "5"),
+            ("pay d 1", "13"),
+            ("pay d 2", "key reused"),
+            ("pay e 2", "15"),
+            ("events 6", "1: 5, 2: 7, 3: 100, 4: -100, 5: 1, 6: 2"),
+        ],
+    )?;
+    restarted.succeed().map(drop)
+}
+
 fn a_shape_that_grows(from: &Build<'_>, to: &Build<'_>) -> Outcome {
-    let server = from.start(&std::env::var("NATS_SERVER")?, "-a 127.0.0.1 -p -1 -js -sd server")?;
-    let url = format!("nats://{}/trades", server.read_note("client connections on ")?);
-    from.command(&format!("journal create {url} writer --replicas 1"))?.succeed()?;
+    let (_server, url) = create_stream(from, "trades")?;
     let mut writer = from.typed(&format!("trades {url} writer"))?;
     writer.write_line("7")?;
     writer.expect_lines(&["standing by", "stored 1"])?;
@@ -36,9 +97,7 @@ fn a_shape_that_grows(from: &Build<'_>, to: &Build<'_>) -> Outcome {
 }
 
 fn mirrors_and_a_standby(from: &Build<'_>, to: &Build<'_>) -> Outcome {
-    let server = from.start(&std::env::var("NATS_SERVER")?, "-a 127.0.0.1 -p -1 -js -sd server")?;
-    let url = format!("nats://{}/lines", server.read_note("client connections on ")?);
-    from.command(&format!("journal create {url} writer --replicas 1"))?.succeed()?;
+    let (_server, url) = create_stream(from, "lines")?;
     let mut writer = from.typed(&format!("journal {url} writer"))?;
     writer.write_line("line 1")?;
     writer.expect_lines(&["standing by", "1"])?;

@@ -55,7 +55,7 @@ pub(crate) fn ask() -> Outcome {
     expect(answers.try_recv()?.1, ORDERS)?;
     expect(answers.try_recv().is_err(), true)?;
 
-    _ = orders.flush().wait(); // the release has no result
+    orders.flush().wait()?;
     expect(undelivered.try_recv().is_err(), true)?;
     expect(node.leave(LONG).wait(), true)
 }

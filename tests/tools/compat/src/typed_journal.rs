@@ -8,7 +8,7 @@ use crate::process::Outcome;
 
 /// Stands by. As the writer, it stores each line of its input, saves, prunes, and prints the line's number.
 ///
-/// Three of its snapshots exceed 1 MiB, so a writer since 0.1.3 begins segments early.
+/// Three of its snapshots exceed 1 MiB, so the writer begins segments early.
 pub(crate) fn run(url: &str, folder: &str) -> Outcome {
     let mirror = Mirror::open(folder, &Stream::at(url)?)?;
     let mut entries = mirror.read_after("lines/1", Raw, mirror.last())?;
@@ -52,7 +52,7 @@ enum Trade {
 
 /// Stands by, and prints the amount of each trade. As the writer, it stores a trade for each number of its input.
 ///
-/// Since 0.2.0, the first trade of each kind makes the shape grow.
+/// The first trade of each kind makes the shape grow.
 pub(crate) fn trade(url: &str, folder: &str) -> Outcome {
     let mirror = Mirror::open(folder, &Stream::at(url)?)?;
     let mut entries = mirror.read_after("trades/1", Postcard, Seq::ZERO)?;
