@@ -77,7 +77,7 @@ impl<T> Journal<T> {
     /// let first = readings.send_stamped(1.5)?;
     /// readings.send_batch([f64::NAN, 2.5])?;
     /// let batch = first..=readings.stamped()?;
-    /// assert!(matches!(journal.wait_for_range(batch), Err(Error::Codec { .. })));
+    /// std::assert_matches!(journal.wait_for_range(batch), Err(Error::Codec { .. }));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///

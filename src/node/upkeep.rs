@@ -1,6 +1,7 @@
 //! The task that looks after topics and monitors: it frees unused ones, and ends the links that stay cut.
 
 use std::collections::HashMap;
+use std::mem::DropGuard;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,12 +29,11 @@ pub(super) fn keep_up(
     idle_timeout: Duration,
 ) -> impl Future<Output = ()> {
     // Made here, since a runtime can drop a future that it has never polled.
-    let closing = Closing(core);
+    let core = DropGuard::new(core, |core| close_topics(&core));
     let cut_timeout = cut_timeout.unwrap_or_else(|| CUT_TIMEOUT.max(idle_timeout + REDIAL));
     // The first look that finds a cut may come right after its beginning.
     let looks_max = cut_timeout.as_millis().div_ceil(PERIOD.as_millis()).max(1) + 1;
     async move {
-        let Closing(core) = &closing;
         let mut silences = HashMap::<NodeId, Silence>::new();
         loop {
             sleep(PERIOD).await;
@@ -45,7 +45,7 @@ pub(super) fn keep_up(
                 let mut silence = earlier.remove(&peer.id).unwrap_or_default();
                 let counts = peer.connection().as_ref().map(Counts::of);
                 if u128::from(silence.look(counts)) == looks_max {
-                    end_links(core, &peer);
+                    end_links(&core, &peer);
                 }
                 silences.insert(peer.id.clone(), silence);
             }
@@ -64,15 +64,10 @@ fn end_links(core: &Core, peer: &Arc<Peer>) {
 }
 
 /// Closes the topics without the help of a task. After the end of the node, there is nothing left to close.
-struct Closing(Arc<Core>);
-
-impl Drop for Closing {
-    fn drop(&mut self) {
-        let Self(core) = self;
-        core.topics.enter(Stage::Closed).iter().for_each(|topic| drop(topic.close()));
-        core.topics.end_layer();
-        core.topics.end();
-        core.events.end();
-        core.tasks.end();
-    }
+fn close_topics(core: &Core) {
+    core.topics.enter(Stage::Closed).iter().for_each(|topic| drop(topic.close()));
+    core.topics.end_layer();
+    core.topics.end();
+    core.events.end();
+    core.tasks.end();
 }

@@ -70,7 +70,7 @@ impl ObjectDescriptor {
     /// assert_eq!(lamp.tags_to_strings(), ["1", "2"]);
     ///
     /// let unquoted = ObjectDescriptor::from_json_strings(["1"], "lamp");
-    /// assert!(matches!(unquoted, Err(DescriptorError::NotJson(_))));
+    /// std::assert_matches!(unquoted, Err(DescriptorError::NotJson(_)));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///

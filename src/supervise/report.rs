@@ -192,7 +192,7 @@ impl Report {
     ///
     /// disk.disconnect(Reason::error("full"));
     /// let report = ended.await;
-    /// assert!(matches!(report.reason, Reason::Linked { .. }));
+    /// std::assert_matches!(report.reason, Reason::Linked { .. });
     /// assert_eq!(report.first_cause().reason, Reason::error("full"));
     /// # });
     /// ```

@@ -2,7 +2,6 @@
 //! message exactly once, in order, and never a clock that is ahead of its messages.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 
 use fastrand::Rng;
 use mainspring::Seq;
@@ -44,7 +43,7 @@ impl Link {
     fn push(&mut self, seq: u64) {
         let seq = Seq::new(seq);
         self.pushed.push(seq);
-        let append = |out: &mut Vec<u8>| -> Result<(), Infallible> {
+        let append = |out: &mut Vec<u8>| -> Result<(), !> {
             out.extend_from_slice(&body(seq));
             Ok(())
         };

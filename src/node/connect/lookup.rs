@@ -125,7 +125,7 @@ fn fixed_ips(host: &str) -> io::Result<Vec<IpAddr>> {
     }
 
     // The system also reads short numeric forms such as `127.1`, and the name of an interface behind `%`.
-    let bare = host.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(host);
+    let bare = host.strip_circumfix('[', ']').unwrap_or(host);
     let has_interface = bare.split_once('%').is_some_and(|(ip, _)| ip.parse::<Ipv6Addr>().is_ok());
     let is_numeric =
         host.split('.').count() > 3 && host.chars().all(|c| c.is_ascii_digit() || c == '.');

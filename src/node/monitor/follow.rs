@@ -3,7 +3,6 @@
 //! A monitor ends when it is dropped, which runs the program's wakers. So it is taken out of the table first.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 
@@ -137,7 +136,7 @@ impl Following {
         }
     }
 
-    async fn follow_stream(&self, connection: &Connection) -> Result<Infallible, FrameError> {
+    async fn follow_stream(&self, connection: &Connection) -> Result<!, FrameError> {
         let (mut send, recv) = connection.open_bi().await.map_err(|_| FrameError::Broken)?;
         let mut recv = Reader::new(recv, connection, Limits::DEFAULT.read_ahead());
         let resumed = self.change(Table::begin_stream);
@@ -179,7 +178,7 @@ impl Following {
     }
 
     /// An answer for a monitor that has gone meanwhile has no effect.
-    async fn read_answers(&self, recv: &mut Reader) -> Result<Infallible, FrameError> {
+    async fn read_answers(&self, recv: &mut Reader) -> Result<!, FrameError> {
         let remove = |monitor| self.change(|table| table.remove(monitor));
         let refuse = |monitor, error| remove(monitor).map_or((), |stage| stage.refuse(error));
         loop {

@@ -158,7 +158,7 @@ impl<Q: Message, A: Message> Service<Q, A> {
     ///     });
     ///     let _app = Supervisor::builder("app").child(worker).start_blocking()?;
     ///
-    ///     assert!(matches!(shares.ask(0).wait(), Err(AskError::Unanswered { .. })));
+    ///     std::assert_matches!(shares.ask(0).wait(), Err(AskError::Unanswered { .. }));
     ///     assert_eq!(shares.ask(4).wait()?, 25); // from the second life
     ///     Ok(())
     /// }

@@ -48,7 +48,7 @@ impl<T: Serialize> JsonSerializeState for ObjectState<T> {
 ///
 /// let state = ObjectState::new([1, 2]).json_serialize();
 /// assert_eq!(state.clone().try_json_deserialize::<Vec<u8>>()?.data, [1, 2]);
-/// assert!(matches!(state.try_json_deserialize::<String>(), Err(JsonDeserializeError::Json(_))));
+/// std::assert_matches!(state.try_json_deserialize::<String>(), Err(JsonDeserializeError::Json(_)));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub trait JsonDeserializeState: Sized {

@@ -15,7 +15,7 @@ use crate::sp::transport::{Setup, Transport};
 /// # let mut session = Session::new()?;
 /// let socket = session.create_socket::<Pull>()?;
 /// let endpoint = socket.bind("inproc://door")?;
-/// assert!(matches!(socket.bind(endpoint.url()), Err(Error::AddressInUse(_))));
+/// std::assert_matches!(socket.bind(endpoint.url()), Err(Error::AddressInUse(_)));
 ///
 /// endpoint.close();
 /// socket.bind("inproc://door")?; // the name is free again

@@ -26,10 +26,10 @@ use crate::sp::transport::{Family, Inproc, Ipc, Tcp, Tls, Transport};
 ///
 /// let mut session = Session::new()?;
 /// let mut socket = session.create_socket::<Pull>()?;
-/// assert!(matches!(socket.try_recv(), Err(Error::WouldBlock)));
+/// std::assert_matches!(socket.try_recv(), Err(Error::WouldBlock));
 ///
 /// drop(session);
-/// assert!(matches!(socket.try_recv(), Err(Error::Closed)));
+/// std::assert_matches!(socket.try_recv(), Err(Error::Closed));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 ///

@@ -98,7 +98,7 @@ impl Socket {
     /// let socket = session.create_socket::<Pull>()?;
     /// let endpoint = socket.bind("tcp://127.0.0.1:0")?;
     /// assert!(!endpoint.url().ends_with(":0")); // the system has chosen a port
-    /// assert!(matches!(socket.bind("127.0.0.1:0"), Err(Error::BadUrl { .. })));
+    /// std::assert_matches!(socket.bind("127.0.0.1:0"), Err(Error::BadUrl { .. }));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
@@ -165,7 +165,7 @@ impl Socket {
     /// # use mainspring::sp::*;
     /// # let mut session = Session::new()?;
     /// let mut push = session.create_socket::<Push>()?;
-    /// assert!(matches!(push.try_send("job"), Err(Error::WouldBlock))); // no peer
+    /// std::assert_matches!(push.try_send("job"), Err(Error::WouldBlock)); // no peer
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
@@ -216,7 +216,7 @@ impl Socket {
     /// # use {mainspring::sp::*, std::time::Duration};
     /// # let mut session = Session::new()?;
     /// let mut pull = session.create_socket::<Pull>()?;
-    /// assert!(matches!(pull.recv_timeout(Duration::from_millis(1)), Err(Error::TimedOut)));
+    /// std::assert_matches!(pull.recv_timeout(Duration::from_millis(1)), Err(Error::TimedOut));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
@@ -283,7 +283,7 @@ impl Socket {
     /// let news = session.create_socket::<Sub>()?;
     /// news.subscribe("sport/")?;
     /// news.unsubscribe("sport/")?;
-    /// assert!(matches!(news.unsubscribe("sport/"), Err(Error::NotSubscribed)));
+    /// std::assert_matches!(news.unsubscribe("sport/"), Err(Error::NotSubscribed));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
@@ -307,7 +307,7 @@ impl Socket {
     /// # let mut session = Session::new()?;
     /// let socket = session.create_socket::<Push>()?;
     /// socket.set_option(ConfigOption::SendPriority(1))?;
-    /// assert!(matches!(socket.set_option(ConfigOption::SendPriority(17)), Err(Error::BadOption(_))));
+    /// std::assert_matches!(socket.set_option(ConfigOption::SendPriority(17)), Err(Error::BadOption(_)));
     /// assert_eq!(socket.options().send_priority, 1);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```

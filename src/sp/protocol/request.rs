@@ -30,7 +30,7 @@ const LOSSES_REPORTED: u32 = 3;
 /// # let mut session = Session::new()?;
 /// let (mut server, mut client) = (session.create_socket::<Rep>()?, session.create_socket::<Req>()?);
 /// client.connect(server.bind("inproc://calls")?.url())?;
-/// assert!(matches!(client.recv(), Err(Error::NothingAsked)));
+/// std::assert_matches!(client.recv(), Err(Error::NothingAsked));
 ///
 /// client.send("ping")?;
 /// assert_eq!(server.recv()?.body, "ping");

@@ -148,7 +148,7 @@ impl Line {
     /// let id = left.device_id();
     /// left.link(&right, LinkMode::Peer);
     /// drop(left);
-    /// assert!(matches!(right.receive(), Some(Message::Disconnected(report)) if report.device == id));
+    /// std::assert_matches!(right.receive(), Some(Message::Disconnected(report)) if report.device == id);
     /// assert_eq!(right.receive(), None);
     /// ```
     pub fn link(&self, other: &Self, mode: LinkMode) {

@@ -85,7 +85,7 @@ impl Device {
     /// let device = Device::new();
     /// let ended = device.ended();
     /// let result = device.manage(async { "seven".parse::<u8>() }).await;
-    /// assert!(matches!(result, Err(Crash::Error(_)))); // the caller gets the error, and monitors get its text
+    /// std::assert_matches!(result, Err(Crash::Error(_))); // the caller gets the error, and monitors get its text
     /// assert_eq!(ended.await.reason, Reason::error("invalid digit found in string"));
     /// # });
     /// ```

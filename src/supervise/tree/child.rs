@@ -227,7 +227,7 @@ impl Child {
     ///     Ok::<_, std::num::ParseIntError>(())
     /// });
     /// let app = Supervisor::builder("app").child(server.ready_within(Duration::from_secs(60)));
-    /// assert!(matches!(app.start_blocking(), Err(Error::Start { reason: Reason::Error(_), .. })));
+    /// std::assert_matches!(app.start_blocking(), Err(Error::Start { reason: Reason::Error(_), .. }));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn ready_within(mut self, time: Duration) -> Self {

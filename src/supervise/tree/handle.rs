@@ -130,7 +130,7 @@ impl Supervisor {
     /// let app = Supervisor::builder("app").start_blocking()?;
     /// let worker = Child::task("worker", |cx| cx.stopping());
     /// app.add(worker.clone()).wait()?;
-    /// assert!(matches!(app.add(worker).wait(), Err(Error::Duplicate(_))));
+    /// std::assert_matches!(app.add(worker).wait(), Err(Error::Duplicate(_)));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
@@ -216,7 +216,7 @@ impl Supervisor {
     /// # use mainspring::supervise::*;
     /// # let idle = |name| Child::task(name, |cx| cx.stopping());
     /// let app = Supervisor::builder("app").child(idle("worker")).start_blocking()?;
-    /// assert!(matches!(app.restart("worker").wait(), Err(Error::Running(_))));
+    /// std::assert_matches!(app.restart("worker").wait(), Err(Error::Running(_)));
     ///
     /// app.terminate("worker").wait()?;
     /// app.restart("worker").wait()?;

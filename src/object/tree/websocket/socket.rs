@@ -174,6 +174,8 @@ pub(super) async fn finish(stream: &mut Box<dyn Stream>) -> Option<()> {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use std::assert_matches;
+
     use tungstenite::protocol::{Role, WebSocket};
 
     use super::*;
@@ -189,6 +191,6 @@ mod tests {
 
         let mut socket = Socket::from_raw_socket(Box::new(Tcp(tcp)), Role::Client, None).await;
         assert_eq!(receive(&mut socket).await.unwrap(), "last");
-        assert!(matches!(receive(&mut socket).await, Err(End::Broken(_))));
+        assert_matches!(receive(&mut socket).await, Err(End::Broken(_)));
     }
 }
