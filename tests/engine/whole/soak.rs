@@ -223,12 +223,17 @@ impl Drop for Done<'_> {
     }
 }
 
+/// How many messages a soak sends: `MAINSPRING_SOAK`, or `full` at full effort.
+fn messages(full: u64) -> u64 {
+    let stated = env::var("MAINSPRING_SOAK").ok();
+    stated.map_or_else(|| crate::support::repeats(full), |count| count.parse().unwrap())
+}
+
 /// Goal: O1 to O5 and the drops, at length, with threads. Method: see above. In one half of the messages, guests'
 /// receivers leave only when no thread sends to them, so that every number is seen; the other half has all guests.
 #[test]
 fn a_soak_keeps_every_promise() {
-    let default = if cfg!(debug_assertions) { 1_000_000 } else { 10_000_000 };
-    let messages = env::var("MAINSPRING_SOAK").map_or(default, |count| count.parse().unwrap());
+    let messages = messages(if cfg!(debug_assertions) { 1_200_000 } else { 10_000_000 });
     let seed = seed();
     let mut random = Rng::with_seed(seed);
     let minutes = env::var("MAINSPRING_SOAK_MINUTES").map_or(0, |count| count.parse().unwrap());

@@ -168,7 +168,7 @@ fn visit(
 #[test]
 fn many_threads_keep_every_promise() {
     // A fiftieth of the other soak, since each broadcast goes to several members.
-    let all = std::env::var("MAINSPRING_SOAK").map_or(2_000_000, |count| count.parse().unwrap());
+    let all = super::messages(2_000_000);
     let count: u64 = all / 50;
     let seed = std::env::var("MAINSPRING_SEED").map_or(7, |seed| seed.parse().unwrap());
     let mut random = Rng::with_seed(seed);

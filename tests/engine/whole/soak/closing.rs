@@ -1,6 +1,5 @@
 //! Engines that are closed under traffic.
 
-use std::env;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -28,7 +27,7 @@ struct Word {
 /// two at once.
 #[test]
 fn closes_under_way_lose_nothing() {
-    let messages = env::var("MAINSPRING_SOAK").map_or(1_000_000, |count| count.parse().unwrap());
+    let messages = super::messages(1_200_000);
     let mut random = Rng::with_seed(seed());
     for _ in 0..messages / MESSAGES {
         close(&mut random);

@@ -241,7 +241,7 @@ fn look_in(mut rx: Receiver<Thing>, leave: impl Fn(bool), random: &mut Rng) {
 /// Goal: all promises hold for the stages above. Method: as drawn there; lanes and inboxes of several sizes.
 #[test]
 fn stages_keep_every_promise() {
-    let all = std::env::var("MAINSPRING_SOAK").map_or(1_000_000, |count| count.parse().unwrap());
+    let all = super::messages(1_200_000);
     let seed = std::env::var("MAINSPRING_SEED").map_or(7, |seed| seed.parse().unwrap());
     let mut random = Rng::with_seed(seed);
     for (capacity, inbox, part) in [(1, 1, 1000), (8, 2, 300), (256, 64, 50)] {
