@@ -132,8 +132,11 @@ fn a_new_standby_takes_over_from_a_killed_machine_of_0_2_0() {
 fn a_killed_writer_of_0_2_0_starts_again_in_its_directory_and_hands_over() {
     let world = world_of_upgraded_machine();
     let restarted = Machine::with(&world, disk_with("tests/standby/version_1_upgraded/writer"));
+    // A machine that did not trust its directory would need the first message.
+    let (index, first) = world.lock().messages.pop_first().unwrap();
     let branch = branch_takes_over(&restarted);
     assert_recovered(&branch);
+    world.lock().messages.insert(index, first);
     branch.close().unwrap();
 
     let next = Machine::with(&world, empty_disk());
