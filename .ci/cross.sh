@@ -38,6 +38,7 @@ unpack_once() {
 
 # Makes cargo build for a target. If rustup lacks its standard library, that is built from its source. If rustup lacks
 # the source too, the older compiler takes over, and `is_older_compiler` says so: then only the engine can be built.
+# shellcheck disable=SC2034,SC2154 # the callers read `is_older_compiler`, and tools.sh sets `older_rust`
 use_rust_for() {
     export CARGO_BUILD_TARGET=$1
     is_older_compiler=false
@@ -45,7 +46,7 @@ use_rust_for() {
 
     if ! [ -d "$(rustc --print sysroot)/lib/rustlib/src" ] && ! rustup_adds component rust-src; then
         local rust=$PWD/target/tools/rust-src-$older_rust
-        conda_tool "$rust" rustc {rust,rust-src,rust-std-x86_64-unknown-linux-gnu}=$older_rust
+        conda_tool "$rust" rustc {rust,rust-src,rust-std-x86_64-unknown-linux-gnu}="$older_rust"
         export PATH=$rust/bin:$PATH RUSTC=$rust/bin/rustc
         allow_older_compiler
         is_older_compiler=true

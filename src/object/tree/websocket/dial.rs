@@ -184,7 +184,6 @@ fn tls_error(error: io::Error) -> UpstreamError {
 
 #[cfg(test)]
 mod tests {
-    use std::assert_matches;
     use std::net::TcpListener;
 
     use super::*;
@@ -204,6 +203,6 @@ mod tests {
 
         assert!(open("ws://localhost", [silent, closed, listener.address()]).await.is_ok());
         let refused = open("ws://other.example", [closed, listener.address(), closed]).await;
-        assert_matches!(refused, Err(UpstreamError::Http(403)));
+        assert!(matches!(refused, Err(UpstreamError::Http(403))));
     }
 }
