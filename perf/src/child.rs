@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use crate::contenders::ContenderId;
+use crate::contenders::{ContenderId, Wait};
 use crate::effort::Effort;
 use crate::failure::{Failure, Result};
 use crate::scenario::Scenario;
@@ -50,7 +50,7 @@ pub(crate) fn serve(job: &Job, out: &mut impl Write) -> Result<()> {
     let mut ns = f64::NAN;
     for &messages in &job.runs {
         load.messages = messages;
-        ns = scenario.run(job.contender, load)?;
+        ns = scenario.run(job.contender, Wait::Own, load)?;
     }
     Ok(write!(out, "{ns}")?)
 }

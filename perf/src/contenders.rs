@@ -9,7 +9,8 @@
 //! | `id` | the names and the types of all contenders |
 //! | `mainspring` | every capability |
 //! | `channels` | bounded channels that block: crossbeam-channel, crossfire and others |
-//! | `rtrb`, `disruptor` | rings, which leave the `waiting` to their users |
+//! | `rtrb`, `disruptor`, `photon_ring` | rings, which only poll |
+//! | `waiting` | how a peer's thread waits, and the choice of its fastest wait |
 //! | `broadcasts` | one sender to several receivers |
 //! | `sequencers`, `clocked_dispatch` | total orders |
 //! | `gateways` | senders into a merge, and senders that wait for the sequence number of each message |
@@ -29,19 +30,22 @@ mod ends;
 pub(crate) mod gateways;
 mod id;
 mod mainspring;
+mod photon_ring;
 mod rtrb;
 mod sequencers;
 pub(crate) mod singles;
 pub(crate) mod states;
 pub(crate) mod tasks;
-mod waiting;
+pub(crate) mod waiting;
 mod work_queues;
 
 use std::time::Instant;
 
-pub(crate) use self::ends::{Closed, OrderedReceiver, Receiver, Router, Sender};
+pub(crate) use self::ends::{
+    BATCH_RECEIVED, Closed, OrderedReceiver, Reading, Receiver, Router, Sender,
+};
 pub(crate) use self::id::{ContenderId, types};
-pub(crate) use self::waiting::Polled;
+pub(crate) use self::waiting::{Polled, Wait};
 use crate::failure::Result;
 use crate::load::Load;
 
@@ -58,8 +62,11 @@ impl<C: Default + Send + Sync + 'static> Contender for C {
 
 /// The contender's cheapest channel for one sender and one receiver.
 pub(crate) trait Pair: Contender {
-    fn pair(&self, load: &Load) -> Result<(impl Sender, impl Receiver)>;
+    fn pair(&self, load: &Load) -> Result<(impl Sender + use<Self>, impl Receiver + use<Self>)>;
 }
+
+/// A peer whose user builds a group or a pipeline from separate pairs.
+pub(crate) trait ByHand: Pair {}
 
 /// Channels with several senders.
 pub(crate) trait FanIn: Contender {
@@ -191,6 +198,7 @@ mod tests {
     #[test]
     fn each_kind_of_channel_keeps_the_order_until_the_end() {
         keeps_the_order::<types::Rtrb>();
+        keeps_the_order::<types::RtrbChunks>();
         keeps_the_order::<types::Disruptor>();
         keeps_the_order::<types::Crossfire>();
         keeps_the_order::<types::Rapidfire>();

@@ -20,6 +20,11 @@ impl Effort {
         self.rounds.unwrap_or_else(|| self.choose(21, 1)).into()
     }
 
+    /// How often a peer runs with each of its waits, before the rounds.
+    pub(crate) fn tries(self) -> usize {
+        self.choose(3, 1)
+    }
+
     /// Returns the first value for a real measurement, and the second one for a quick one.
     pub(crate) fn choose<T>(self, real: T, quick: T) -> T {
         if self.quick { quick } else { real }

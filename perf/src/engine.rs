@@ -14,24 +14,27 @@ type Table = &'static [(&'static str, &'static [ContenderId])];
 
 #[rustfmt::skip]
 pub(crate) const ENGINE: Table = &[
-    ("one-to-one",          &[Crossbeam, Rtrb, Disruptor, Crossfire, Rapidfire]),
+    ("one-to-one",          &[Crossbeam, Rtrb, RtrbChunks, Disruptor, Crossfire, Rapidfire]),
     ("one-to-one-batches",  &[Crossbeam, Rtrb, Disruptor]),
-    ("four-to-one",         &[Crossbeam, Rapidfire, Fanring]),
+    ("four-to-one",         &[Crossbeam, Crossfire, Rapidfire, Fanring]),
     ("four-to-one-batches", &[Crossbeam]),
     ("four-shared-to-one",  &[Crossbeam, Crossfire]),
     ("work-queue",          &[Crossbeam, Fanring]),
-    ("four-pairs",          &[Crossbeam]),
+    ("four-pairs",          &[Crossbeam, Disruptor]),
     ("random",              &[Crossbeam]),
     ("total-order",         &[ReceiverSequencer, ClockedDispatch]),
     ("total-order-4",       &[MutexRtrb, SequencerRtrb]),
-    ("broadcast",           &[Crossbeam, Disruptor]),
-    ("broadcast-by-ref",    &[Disruptor]),
-    ("merge",               &[Crossbeam]),
-    ("diamond",             &[Disruptor]),
-    ("diamond-batches",     &[Disruptor]),
-    ("keyed",               &[Crossbeam, Crossfire]),
-    ("by-turn",             &[Crossfire]),
-    ("log-pipeline",        &[Crossbeam, Crossfire]),
+    ("broadcast",           &[Crossbeam, Disruptor, PhotonRing]),
+    ("broadcast-by-ref",    &[Disruptor, PhotonRing]),
+    ("broadcast-in-place",  &[Disruptor, PhotonRing]),
+    ("merge",               &[Crossbeam, Crossfire, Disruptor]),
+    ("merge-lanes",         &[Crossbeam, Crossfire, Disruptor]),
+    ("merge-broadcasts",    &[Crossbeam, Crossfire, Disruptor]),
+    ("diamond",             &[Disruptor, PhotonRing]),
+    ("diamond-batches",     &[Disruptor, PhotonRing]),
+    ("keyed",               &[Crossbeam, Crossfire, Rtrb, RtrbChunks]),
+    ("by-turn",             &[Crossfire, Rtrb, RtrbChunks]),
+    ("log-pipeline",        &[Crossbeam, Crossfire, Rtrb]),
     ("same-thread",         &[Crossbeam, Rapidfire]),
     ("empty-poll",          &[Crossbeam]),
     ("polled-stream",       &[Crossbeam, Rtrb]),
@@ -63,12 +66,12 @@ pub(crate) const ENGINE: Table = &[
 
 #[rustfmt::skip]
 pub(crate) const ORDERED: Table = &[
-    ("hello",                &[Select, OneEnum]),
-    ("hello-batches",        &[Select]),
+    ("hello",                &[Select, OneEnum, Crossfire, Disruptor]),
+    ("hello-batches",        &[Select, Disruptor]),
     ("hello-watched",        &[Select]),
     ("hello-stamped",        &[Select]),
     ("hello-mixed",          &[Select]),
-    ("gateways-4",           &[Select]),
+    ("gateways-4",           &[Select, Disruptor]),
     ("hello-shared",         &[MutexCrossbeam]),
     ("gateways-shared",      &[MutexCrossbeam]),
     ("gateway-tasks",        &[TokioMpsc]),
@@ -79,20 +82,21 @@ pub(crate) const ORDERED: Table = &[
     ("two-senders",          &[Crossbeam]),
     ("progress",             &[Crossbeam]),
     ("events",               &[Crossbeam]),
-    ("merge-2",              &[Select]),
-    ("merge-32",             &[Select]),
+    ("merge-2",              &[Select, Crossfire, Disruptor]),
+    ("merge-32",             &[Select, Crossfire, Disruptor]),
     ("merge-tasks",          &[TokioMpsc]),
-    ("polled-broadcast",     &[TokioBroadcast]),
+    ("polled-broadcast",     &[TokioBroadcast, PhotonRing]),
     ("chat",                 &[TokioBroadcast]),
-    ("group-visit",          &[TokioBroadcast]),
-    ("polled-stages",        &[Crossbeam]),
-    ("stage-trip",           &[Crossbeam]),
+    ("group-visit",          &[TokioBroadcast, PhotonRing]),
+    ("polled-stages",        &[Crossbeam, PhotonRing]),
+    ("stage-trip",           &[Crossbeam, PhotonRing]),
     ("workers",              &[AsyncChannel]),
     ("beside-clock",         &[Alone]),
 ];
 
 const LATENCY_METHOD: &str = "One thread sends messages of 8 bytes to another, on a schedule, for 30 ms. A latency \
-    lasts from when a message is due until it is received. The receivers of rtrb and disruptor never sleep.";
+    lasts from when a message is due until it is received. Each peer has its fastest wait. The receivers of rtrb and \
+    disruptor never sleep.";
 
 pub(crate) fn run(part: &str, table: Table, effort: Effort, out: &mut impl Write) -> Result<()> {
     let trials = Vec::from_iter(table.iter().map(|&(name, peers)| Trial::new(name, peers)));
@@ -108,7 +112,7 @@ pub(crate) fn run_latency(effort: Effort, out: &mut impl Write) -> Result<()> {
 pub(crate) fn latency_trials() -> Vec<Trial> {
     let trial = |quantile, rate| Trial {
         what: gauge::latency_measure(quantile, rate),
-        ..Trial::new(&format!("{quantile}-at-{rate}"), [Rtrb, Disruptor, CrossfireSpin, Crossbeam])
+        ..Trial::new(&format!("{quantile}-at-{rate}"), [Rtrb, Disruptor, Crossfire, Crossbeam])
     };
     QUANTILES.iter().flat_map(|quantile| RATES.map(|rate| trial(quantile, rate))).collect()
 }

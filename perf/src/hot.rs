@@ -2,21 +2,24 @@
 
 use std::hint::{black_box, spin_loop};
 use std::io::Write;
-use std::thread::{self, yield_now};
 use std::time::{Duration, Instant};
+use std::{iter, thread};
 
+use crossbeam_channel::TrySendError;
 use gauge::{Better, Measure, Probe, Sample};
 use mainspring::{Arena, Engine, Frame};
 use nexus_logbuf::queue::{mpsc, spsc};
 
-use crate::contenders::several;
+use crate::contenders::waiting::{spin_briefly, spin_until};
+use crate::contenders::{Wait, several};
 use crate::effort::Effort;
 use crate::failure::{Failure, Result};
 use crate::versions;
 
 const METHOD: &str = "Senders copy each message once, and the receiver reads every 32nd byte. A channel holds 1,024 \
-    messages of each sender, and a ring of bytes about as many. For the latency, one thread sends 8 bytes each \
-    microsecond for 30 ms, and both ends spin. A latency lasts from when a message is due until it is received.";
+    messages of each sender, and a ring of bytes about as many. Each peer has its fastest wait. For the latency, \
+    one thread sends 8 bytes each microsecond for 30 ms, and both ends spin. A latency lasts from when a message is \
+    due until it is received.";
 
 const CAPACITY: usize = 1024;
 
@@ -44,11 +47,18 @@ const STREAMS: [Stream; 3] = [
     },
 ];
 
-/// A contender, and its run. That returns the sum of what the receiver has read.
-type Contender = (&'static str, fn(&Stream) -> u64);
+struct Contender {
+    name: &'static str,
+    waits: &'static [Wait],
+    /// Returns the sum of what the receiver has read.
+    run: fn(&Stream) -> u64,
+}
 
-const CONTENDERS: [Contender; 3] =
-    [("mainspring", frames), ("nexus-logbuf", ring_of_bytes), ("crossbeam-channel", vectors)];
+const CONTENDERS: [Contender; 3] = [
+    Contender { name: "mainspring", waits: &[Wait::Own], run: frames },
+    Contender { name: "nexus-logbuf", waits: Wait::POLLING, run: ring_of_bytes },
+    Contender { name: "crossbeam-channel", waits: Wait::ALL, run: vectors },
+];
 
 const LATENCY: &str = "median latency at 1 million messages a second, spinning, ns";
 const LATENCY_MESSAGES: u32 = 30_000;
@@ -60,14 +70,25 @@ pub(crate) fn run(effort: Effort, out: &mut impl Write) -> Result<()> {
     }
     let sums = STREAMS.each_ref().map(|it| it.senders * it.each().map(read).sum::<u64>());
 
+    let mut waits = Vec::new();
+    for (stream, sent) in STREAMS.iter().zip(sums) {
+        let fastest = |contender: &Contender| {
+            let label = format_args!("{}, {}", stream.what, contender.name);
+            let time = |wait| stream.time(contender, wait, sent);
+            Wait::fastest(label, contender.waits, effort.tries(), time)
+        };
+        waits.push(CONTENDERS.iter().map(fastest).collect::<Result<Vec<_>>>()?);
+    }
+
     let mut probe = Probe::default();
     while let Some(round) = tally.next_round(effort.rounds()) {
-        for (stream, sent) in STREAMS.iter().zip(sums) {
-            for (name, run) in gauge::in_turn(round, CONTENDERS.len()).map(|at| CONTENDERS[at]) {
-                let (nanos, line_ns) = probe.around(|| stream.time(run, sent));
-                let sample =
-                    Sample { value: nanos.map_err(|it| it.of(name))?, line_ns: Some(line_ns) };
-                tally.add(Measure { what: stream.what, better: Better::Less }, name, sample);
+        for ((stream, sent), waits) in STREAMS.iter().zip(sums).zip(&waits) {
+            let measure = Measure { what: stream.what, better: Better::Less };
+            for at in gauge::in_turn(round, CONTENDERS.len()) {
+                let contender = &CONTENDERS[at];
+                let (nanos, line_ns) = probe.around(|| stream.time(contender, waits[at], sent));
+                let sample = Sample { value: nanos?, line_ns: Some(line_ns) };
+                tally.add(measure, contender.name, sample);
             }
         }
         let contenders = [("mainspring", spinning_ends as fn() -> f64), ("rtrb", spinning_ring)];
@@ -94,14 +115,15 @@ impl Stream {
     }
 
     /// Returns the nanoseconds for a message.
-    fn time(&self, run: fn(&Self) -> u64, sent: u64) -> Result<f64> {
+    fn time(&self, contender: &Contender, wait: Wait, sent: u64) -> Result<f64> {
+        wait.set();
         let began = Instant::now();
-        let received = run(self);
+        let received = (contender.run)(self);
         let nanos = began.elapsed().as_nanos() as f64 / (self.senders * self.messages) as f64;
         if received == sent {
             Ok(nanos)
         } else {
-            Err(Failure::Wrong { what: "sum", sent, received })
+            Err(Failure::Wrong { what: "sum", sent, received }.of(contender.name))
         }
     }
 }
@@ -127,35 +149,38 @@ fn vectors(stream: &Stream) -> u64 {
     let (tx, rx) = crossbeam_channel::bounded(stream.senders as usize * CAPACITY);
     thread::scope(|scope| {
         for tx in vec![tx; stream.senders as usize] {
-            scope.spawn(move || stream.each().try_for_each(|bytes| tx.send(bytes.to_vec())));
+            let send = move |bytes: &[u8]| {
+                let mut unsent = Some(bytes.to_vec());
+                spin_briefly(|| {
+                    unsent = tx.try_send(unsent.take()?).err().map(TrySendError::into_inner);
+                    unsent.is_none().then_some(())
+                });
+                unsent.map_or(Ok(()), |bytes| tx.send(bytes))
+            };
+            scope.spawn(move || stream.each().try_for_each(send));
         }
-        rx.iter().map(|bytes| read(&bytes)).sum()
+        let receive = || spin_briefly(|| rx.try_recv().ok()).or_else(|| rx.recv().ok());
+        iter::from_fn(receive).map(|bytes| read(&bytes)).sum()
     })
 }
 
-/// The two rings have methods of the same names, and no common trait. Neither can wait, so their ends yield.
+/// The two rings have methods of the same names, and no common trait. Neither can wait, so their ends poll.
 macro_rules! through_ring {
     ($stream:expr, $senders:expr, $rx:expr) => {
         thread::scope(|scope| {
             for mut tx in $senders {
                 scope.spawn(move || {
                     for bytes in $stream.each() {
-                        loop {
-                            if let Ok(mut claim) = tx.try_claim(bytes.len()) {
-                                claim.copy_from_slice(bytes);
-                                break claim.commit();
-                            }
-                            yield_now();
-                        }
+                        spin_until(|| {
+                            let mut claim = tx.try_claim(bytes.len()).ok()?;
+                            claim.copy_from_slice(bytes);
+                            claim.commit();
+                            Some(())
+                        });
                     }
                 });
             }
-            let next = |_| loop {
-                match $rx.try_claim() {
-                    Some(record) => break read(&record),
-                    None => yield_now(),
-                }
-            };
+            let next = |_| spin_until(|| $rx.try_claim().map(|record| read(&record)));
             (0..$stream.senders * $stream.messages).map(next).sum()
         })
     };

@@ -31,8 +31,6 @@ pub(crate) enum Variant {
     Plain,
     /// The scenario leaves out its disturbance.
     Alone,
-    /// A peer's ends poll before they block.
-    Spin,
 }
 
 impl Load {

@@ -39,13 +39,10 @@ mod wakeups;
 use std::time::Duration;
 
 pub(crate) use self::table::ALL;
-use crate::contenders::ContenderId;
+use crate::contenders::{ContenderId, Wait};
 use crate::effort::Effort;
 use crate::failure::{Failure, Result};
 use crate::load::Load;
-
-/// Messages received at once in a scenario with batches, at most.
-const BATCH_RECEIVED: usize = 64;
 
 /// Senders, receivers and the channels between them.
 pub(crate) struct Scenario {
@@ -57,7 +54,19 @@ pub(crate) struct Scenario {
     messages: u64,
     /// The messages that are sent at once.
     batch: usize,
+    calls: Calls,
     runs: Runs,
+}
+
+/// The calls in which the contenders of a scenario wait.
+#[derive(Clone, Copy)]
+enum Calls {
+    /// The blocking calls, before which a peer may poll.
+    Blocking,
+    /// Only the calls that do not block. Mainspring, too, gets its fastest wait between them.
+    Polled,
+    /// The contender's own calls, with nothing before them: in tasks, on one thread, and where a receiver has to sleep.
+    Own,
 }
 
 /// Mainspring and then each peer, with its run.
@@ -84,8 +93,17 @@ impl Scenario {
         load
     }
 
+    /// The waits that a contender can have in this scenario.
+    pub(crate) fn waits(&self, id: ContenderId) -> &'static [Wait] {
+        match self.calls {
+            Calls::Blocking => id.waits(),
+            Calls::Polled => Wait::POLLING,
+            Calls::Own => &[Wait::Own],
+        }
+    }
+
     /// Runs once. Returns the nanoseconds for a message, or those of a latency.
-    pub(crate) fn run(&self, id: ContenderId, mut load: Load) -> Result<f64> {
+    pub(crate) fn run(&self, id: ContenderId, wait: Wait, mut load: Load) -> Result<f64> {
         let run = self.runs.iter().find(|(known, _)| *known == id);
         let (_, run) = run.ok_or_else(|| Failure::set_up("the contender does not support this"))?;
         load.variant = id.variant();
@@ -93,6 +111,7 @@ impl Scenario {
             // It is so slow that a whole run would take seconds.
             load.messages /= 100;
         }
+        wait.set();
         run(&load)
     }
 }

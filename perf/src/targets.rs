@@ -15,11 +15,8 @@ use crate::trial::{self, Trial};
 /// Some peers, of which the fastest counts, and the wanted ratio.
 pub(crate) type Wanted = (&'static [ContenderId], f64);
 
-const CROSSFIRE: &[ContenderId] = &[Crossfire, CrossfireSpin];
-
 /// A peer that cannot carry a rate has a latency that grows, so it is not the fastest.
-const LATENCY: &[Wanted] =
-    &[(&[Rtrb, Disruptor, Crossbeam, Crossfire, CrossfireSpin, Rapidfire], 0.8)];
+const LATENCY: &[Wanted] = &[(&[Rtrb, Disruptor, Crossbeam, Crossfire, Rapidfire], 0.8)];
 
 /// Each scenario, with its peers and the wanted ratios.
 #[rustfmt::skip]
@@ -33,8 +30,8 @@ pub(crate) const ALL: &[(&str, &[Wanted])] = &[
     ("ping-pong",          &[(&[Crossbeam], 1.3), (&[Disruptor], 0.7)]),
     ("same-thread",        &[(&[Crossbeam], 1.0)]),
     ("idle-wakeup",        &[(&[Crossbeam], 1.0)]),
-    ("keyed",              &[(&[Crossbeam], 0.9), (CROSSFIRE, 0.9)]),
-    ("by-turn",            &[(CROSSFIRE, 0.9)]),
+    ("keyed",              &[(&[Crossbeam], 0.9), (&[Crossfire], 0.9)]),
+    ("by-turn",            &[(&[Crossfire], 0.9)]),
     ("p50-at-0.1", LATENCY), ("p50-at-1", LATENCY), ("p50-at-5", LATENCY), ("p50-at-20", LATENCY),
     ("p99-at-0.1", LATENCY), ("p99-at-1", LATENCY), ("p99-at-5", LATENCY), ("p99-at-20", LATENCY),
     ("churn",              &[(&[Crossbeam], 0.1)]),
@@ -73,12 +70,12 @@ pub(crate) const ALL: &[(&str, &[Wanted])] = &[
     ("ping-pong-parked", &[]), ("async-one-to-one", &[]), ("async-request-reply", &[]), ("local-ask", &[]),
 ];
 
-/// Crates with which mainspring should be level in every scenario. The faster form of each counts.
-const RIVALS: [&[ContenderId]; 2] = [CROSSFIRE, &[Rapidfire]];
+/// Crates with which mainspring should be level in every scenario.
+const RIVALS: [ContenderId; 2] = [Crossfire, Rapidfire];
 
 const LEGEND: &str = "\
 Wanted and measured: the peer's time divided by mainspring's, the median of the rounds in one placement of
-the cores. Of several peers or forms, the fastest has the row. Without a wanted ratio, crossfire and
+the cores. Of several peers, the fastest has the row. Without a wanted ratio, crossfire and
 rapidfire have a row where their median is the better one, or where they are the only peers. They are level
 if the interval reaches 1. A verdict needs 9 rounds, and has a question mark if its interval is wide.";
 
@@ -103,7 +100,7 @@ pub(crate) fn names(wanted: &[Wanted], id: ContenderId) -> bool {
 
 pub(crate) fn trials(scenarios: &[String]) -> Vec<Trial> {
     let trial = |(name, wanted): (&str, _)| {
-        let is_needed = |id: &_| names(wanted, *id) || RIVALS.concat().contains(id);
+        let is_needed = |id: &_| names(wanted, *id) || RIVALS.contains(id);
         let peers = Vec::from_iter(Scenario::named(name).peers().filter(is_needed));
         Trial { what: name.into(), ..Trial::new(name, peers) }
     };
@@ -138,8 +135,8 @@ fn table(record: &Record) -> String {
                 judge(found, format!("{least:?}"), found.ratio.median >= least);
             }
         }
-        let rivals = RIVALS.iter().filter(|forms| !names(wanted, forms[0]));
-        let rivals = rivals.flat_map(|forms| fastest(record, name, forms));
+        let rivals = RIVALS.into_iter().filter(|&rival| !names(wanted, rival));
+        let rivals = rivals.flat_map(|rival| fastest(record, name, &[rival]));
         for found in rivals.filter(|found| found.ratio.median < 1.0 || wanted.is_empty()) {
             judge(found, "level".into(), found.ratio.high >= 1.0);
         }
@@ -223,10 +220,14 @@ mod tests {
     }
 
     #[test]
-    fn a_rival_has_one_row_for_its_faster_form_and_only_if_it_is_faster() {
-        let rivals: [(_, &[_]); 3] =
-            [(Crossfire, &[9.0; 9]), (CrossfireSpin, &[8.0; 9]), (Rapidfire, &[11.0; 9])];
-        let table = table_of("log-pipeline", &rivals);
-        assert!(table.contains("crossfire-spin | level") && table.contains("0 of 1."), "{table}");
+    fn a_rival_has_a_row_only_if_it_is_faster() {
+        let table = table_of("log-pipeline", &[(Crossfire, &[9.0; 9]), (Rapidfire, &[11.0; 9])]);
+        assert!(table.contains("crossfire | level") && table.contains("0 of 1."), "{table}");
+    }
+
+    #[test]
+    fn of_several_peers_the_fastest_has_the_row() {
+        let table = table_of("p50-at-1", &[(Rtrb, &[9.0; 9]), (Disruptor, &[7.0; 9])]);
+        assert!(table.contains("| disruptor") && table.contains("0 of 1."), "{table}");
     }
 }

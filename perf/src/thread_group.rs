@@ -87,6 +87,19 @@ pub(crate) type TimedResult<R> = Result<Timed<R>>;
 
 type Work<R> = Box<dyn FnOnce(&StartBarrier) -> TimedResult<R> + Send>;
 
+/// Gives the work of a thread cache lines of its own. It owns the ends of channels, which a ring writes for each message.
+#[repr(align(128))]
+struct Apart<F>(F);
+
+impl<F> Apart<F> {
+    fn call<R>(self, barrier: &StartBarrier) -> R
+    where
+        F: FnOnce(&StartBarrier) -> R,
+    {
+        self.0(barrier)
+    }
+}
+
 /// The threads of a run. `R` is the result of each thread.
 #[derive(Debug)]
 pub(crate) struct ThreadGroup<R> {
@@ -112,7 +125,8 @@ impl<R: Send + 'static> ThreadGroup<R> {
         name: &str,
         work: impl FnOnce(&StartBarrier) -> TimedResult<R> + Send + 'static,
     ) -> Result<()> {
-        self.spawn_boxed(name, Box::new(work))
+        let work = Apart(work);
+        self.spawn_boxed(name, Box::new(move |barrier| work.call(barrier)))
     }
 
     /// Apart from `spawn`, which is compiled for each scenario and contender.

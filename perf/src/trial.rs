@@ -8,18 +8,21 @@
 //! So a disturbance or a drift of the machine affects all contenders alike. *Line* is the round trip of a cache line,
 //! by which the rounds are sorted into near and far. The cores keep a placement for longer than a trial lasts. So each
 //! round passes over all trials, and each trial meets every placement of the whole measurement.
+//!
+//! Before the rounds, each contender tries its waits, and keeps the fastest. These runs count for no figure.
 
 use gauge::{Better, Measure, Probe, Sample, Tally};
 
-use crate::contenders::ContenderId;
+use crate::contenders::{ContenderId, Wait};
 use crate::effort::Effort;
 use crate::failure::Result;
 use crate::scenario::Scenario;
 
 pub(crate) const METHOD: &str = "Nanoseconds for a message of 8 bytes, or the median of a latency. A lane holds 1,024 \
     messages unless its row names a size. In a stream, a peer whose senders share one channel gets as many slots as \
-    their lanes would have together. No thread is pinned. A run lasts from when all threads are ready until the \
-    receivers have everything, and a sum shows that nothing was lost.";
+    their lanes would have together, up to four lanes. Each peer has its fastest wait, and the disruptor reads batches \
+    in place in every stream. No thread is pinned. A run lasts from when all threads are ready until the receivers \
+    have everything, and a sum shows that nothing was lost.";
 
 /// A scenario, and the peers with which mainspring is compared in it.
 pub(crate) struct Trial {
@@ -35,6 +38,29 @@ impl Trial {
         let scenario = Scenario::named(name);
         Self { what: format!("`{name}`: {}", scenario.about), scenario, peers: peers.into() }
     }
+
+    /// Returns mainspring and then the peers, each with its fastest wait.
+    fn entrants(&self, effort: Effort) -> Result<Vec<Entrant>> {
+        let enter = |&id: &ContenderId| {
+            let label = format_args!("{}, {}", self.scenario.name, id.name());
+            let time = |wait| self.run(Entrant { id, wait }, effort);
+            let wait = Wait::fastest(label, self.scenario.waits(id), effort.tries(), time)?;
+            Ok(Entrant { id, wait })
+        };
+        [ContenderId::Mainspring].iter().chain(&self.peers).map(enter).collect()
+    }
+
+    fn run(&self, Entrant { id, wait }: Entrant, effort: Effort) -> Result<f64> {
+        let ns = self.scenario.run(id, wait, self.scenario.load(effort));
+        ns.map_err(|failure| failure.of(id.name()).of(self.scenario.name))
+    }
+}
+
+/// A contender with one of its waits.
+#[derive(Clone, Copy)]
+struct Entrant {
+    id: ContenderId,
+    wait: Wait,
 }
 
 /// Runs the trials, and adds each run to the tally.
@@ -43,15 +69,16 @@ pub(crate) fn measure(trials: &[Trial], effort: Effort, mut tally: Tally) -> Res
         tally.version(peer.package(), Some(peer.version()));
     }
 
+    let entrants = trials.iter().map(|trial| trial.entrants(effort)).collect::<Result<Vec<_>>>()?;
+
     let mut probe = Probe::default();
     while let Some(round) = tally.next_round(effort.rounds()) {
-        for Trial { what, scenario, peers } in trials {
-            let contenders = [&[ContenderId::Mainspring], &peers[..]].concat();
-            for id in gauge::in_turn(round, contenders.len()).map(|at| contenders[at]) {
-                let (ns, line_ns) = probe.around(|| scenario.run(id, scenario.load(effort)));
-                let value = ns.map_err(|failure| failure.of(id.name()).of(scenario.name))?;
-                let sample = Sample { value, line_ns: scenario.has_threads.then_some(line_ns) };
-                tally.add(Measure { what, better: Better::Less }, id.name(), sample);
+        for (trial, entrants) in trials.iter().zip(&entrants) {
+            let measure = Measure { what: &trial.what, better: Better::Less };
+            for entrant in gauge::in_turn(round, entrants.len()).map(|at| entrants[at]) {
+                let (ns, line_ns) = probe.around(|| trial.run(entrant, effort));
+                let line_ns = trial.scenario.has_threads.then_some(line_ns);
+                tally.add(measure, entrant.id.name(), Sample { value: ns?, line_ns });
             }
         }
     }

@@ -37,10 +37,23 @@ fn each_scenario_runs_with_each_peer_that_the_list_names_and_explains() {
 
 #[test]
 fn a_selection_has_only_its_peers_and_names_their_versions() {
-    let arguments = ["one-to-one", "keyed", "--against", "rtrb", "--quick"];
+    let arguments = ["one-to-one", "churn", "--against", "rtrb", "--quick"];
     let table = stdout(&perf(&arguments)).replace('\n', " ");
     assert!(table.contains("Peers: rtrb 0.4.") && table.contains("mean nothing"), "{table}");
-    assert!(!table.contains("keyed") && !table.contains("crossbeam"), "{table}");
+    assert!(!table.contains("churn") && !table.contains("crossbeam"), "{table}");
+}
+
+#[test]
+fn a_peer_tries_each_of_its_waits_unless_it_has_to_sleep() {
+    let output = perf(&["keyed", "idle-wakeup", "--against", "rtrb,crossfire", "--quick"]);
+    let log = String::from_utf8_lossy(&output.stderr);
+    let waits = |label: &str| {
+        let line = log.lines().find(|line| line.starts_with(label)).unwrap_or_default();
+        ["Own", "Yield", "Spin", "Pause"].map(|wait| line.contains(wait))
+    };
+    assert_eq!(waits("keyed, crossfire:"), [true; 4], "{log}");
+    assert_eq!(waits("keyed, rtrb:"), [false, true, true, true], "{log}");
+    assert!(!log.contains("mainspring") && !log.contains("idle-wakeup"), "{log}");
 }
 
 #[test]
@@ -170,9 +183,11 @@ fn assert_has_its_highlights(record: &[serde_json::Value]) {
     for (_, highlight) in plot.chain(tables).filter(|(part, _)| record[0]["part"] == *part) {
         let is_it = |it: &&serde_json::Value| {
             let name = it["what"].as_str().and_then(|what| what.split(':').next());
-            name == Some(highlight.name) && it["peer"] == highlight.peer
+            name == Some(highlight.name) && highlight.peer.is_none_or(|peer| it["peer"] == peer)
         };
-        assert_eq!(record.iter().filter(is_it).count(), 1, "{highlight:?}");
+        // The fastest peer is one of several.
+        let expected = if highlight.peer.is_some() { 1..2 } else { 2..usize::MAX };
+        assert!(expected.contains(&record.iter().filter(is_it).count()), "{highlight:?}");
     }
 }
 

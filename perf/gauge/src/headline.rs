@@ -7,32 +7,45 @@ use crate::record::{Comparison, Record};
 pub struct Highlight {
     /// The text of the measure, or its name in front of a colon.
     pub name: &'static str,
-    /// The contender.
-    pub peer: &'static str,
+    /// The contender. `None` stands for the fastest one of the measure.
+    pub peer: Option<&'static str>,
     /// The text for a reader who does not know the scenarios.
     pub(crate) about: &'static str,
 }
 
 impl Highlight {
+    /// Of several peers, the one with the figure that is worst for mainspring counts.
     pub(crate) fn find_in<'a>(&self, record: &'a Record) -> Option<&'a Comparison> {
         let has_name = |what: &str| what == self.name || what.split(':').next() == Some(self.name);
-        let mut all = record.comparisons.iter();
-        all.find(|it| has_name(&it.what) && it.peer.as_deref() == Some(self.peer))
+        let has_peer = |peer| self.peer.is_none() || self.peer == peer;
+        let all = record.comparisons.iter();
+        all.filter(|it| has_name(&it.what) && has_peer(it.peer.as_deref()))
+            .filter_map(|it| Some((it.worst()?.ratio?.median, it)))
+            .min_by(|(a, _), (b, _)| a.total_cmp(b))
+            .map(|(_, comparison)| comparison)
     }
 }
 
 pub(crate) const fn row(name: &'static str, peer: &'static str, about: &'static str) -> Highlight {
-    Highlight { name, peer, about }
+    Highlight { name, peer: Some(peer), about }
+}
+
+/// A row beside the fastest peer of its measure.
+pub(crate) const fn fastest(name: &'static str, about: &'static str) -> Highlight {
+    Highlight { name, peer: None, about }
 }
 
 /// The engine's figures in the plot. The choice is fixed, with the losses: it does not depend on the results.
 #[rustfmt::skip]
 pub const HIGHLIGHTS: &[Highlight] = &[
     row("`one-to-one`",         "crossbeam-channel", "stream: one to one"),
-    row("`one-to-one`",         "rtrb",              "stream: one to one"),
+    fastest("`one-to-one`",                          "stream: one to one"),
     row("`four-to-one`",        "crossbeam-channel", "stream: four to one"),
     row("`four-pairs`",         "crossbeam-channel", "stream: four channels"),
     row("`total-order-4`",      "sequencer-rtrb",    "stream: four, in one order"),
+    fastest("`broadcast`",                           "stream: broadcast to four"),
+    fastest("`keyed`",                               "stream: to one of four by key"),
+    fastest("`merge`",                               "stream: merge of four"),
     row("`ping-pong`",          "crossbeam-channel", "round trip"),
     row("`ping-pong`",          "rtrb",              "round trip"),
     row("`empty-poll`",         "crossbeam-channel", "polling: no message"),
@@ -47,5 +60,5 @@ pub(crate) fn found(record: &Record) -> Vec<Comparison> {
     let renamed = |highlight: &Highlight| {
         Some(Comparison { what: highlight.about.into(), ..highlight.find_in(record)?.clone() })
     };
-    HIGHLIGHTS.iter().filter_map(renamed).filter(|it| !it.figures.is_empty()).collect()
+    HIGHLIGHTS.iter().filter_map(renamed).collect()
 }

@@ -54,6 +54,14 @@ pub struct Comparison {
     pub figures: Vec<Figure>,
 }
 
+impl Comparison {
+    /// The figure with the lowest ratio of all placements.
+    pub(crate) fn worst(&self) -> Option<&Figure> {
+        let ratios = self.figures.iter().filter_map(|figure| Some((figure.ratio?.median, figure)));
+        ratios.min_by(|(a, _), (b, _)| a.total_cmp(b)).map(|(_, figure)| figure)
+    }
+}
+
 impl Record {
     /// Writes the file into a folder, in place of an earlier one.
     pub fn store(&self, folder: &Path) -> io::Result<()> {

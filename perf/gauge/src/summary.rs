@@ -4,8 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::figure::Figure;
-use crate::headline::{Highlight, row};
+use crate::headline::{Highlight, fastest, row};
 use crate::record::Record;
 use crate::table;
 use crate::text::{in_words, page_table, wrap};
@@ -20,9 +19,13 @@ const BY_HAND: &str = "crossbeam and a log by hand";
 #[rustfmt::skip]
 pub const HEADLINE: Summary = &[
     ("ordered",  row("`hello`",           "crossbeam-select", "the program above, as a stream")),
+    ("ordered",  fastest("`hello`",                           "the program above, as a stream")),
     ("durable",  row(DURABLE_LONG,        "SQLite",           "calls of a state machine that survives crashes")),
     ("exchange", row("a flood, orders/s", BY_HAND,            "a whole exchange with a journal, in a flood")),
     ("engine",   row("`one-to-one`",      CROSSBEAM,          "a stream between two threads")),
+    ("engine",   fastest("`one-to-one`",                      "a stream between two threads")),
+    ("engine",   row("`broadcast`",       CROSSBEAM,          "a broadcast to four threads")),
+    ("engine",   fastest("`broadcast`",                       "a broadcast to four threads")),
     ("engine",   row("`ping-pong`",       CROSSBEAM,          "a round trip between two threads")),
     ("engine",   row("`funnels`",         "tokio-mpsc",       "ten tasks stream to one")),
     ("ordered",  row("`merge-tasks`",     "tokio-mpsc",       "single requests to actors that read two channels")),
@@ -70,11 +73,11 @@ pub(crate) fn block(summary: Summary, records: &[Record]) -> String {
     let mut missing = BTreeSet::new();
     for (part, highlight) in summary {
         let record = records.iter().find(|record| record.head.part == *part);
-        let Some((record, figure)) = record.zip(record.and_then(|it| worse(highlight, it))) else {
+        let Some((record, cells)) = record.zip(record.and_then(|it| cells(highlight, it))) else {
             missing.insert(*part);
             continue;
         };
-        rows.push(vec![highlight.about.into(), known_as(highlight.peer).into(), in_words(figure)]);
+        rows.push(cells);
         machines.insert(table::machine(&record.head));
     }
 
@@ -91,17 +94,23 @@ pub(crate) fn block(summary: Summary, records: &[Record]) -> String {
     format!("{}\n{}\n", page_table(&header, &rows), wrap(&notes))
 }
 
-/// The figure with the lowest ratio of all placements.
-fn worse<'a>(highlight: &Highlight, record: &'a Record) -> Option<&'a Figure> {
-    let figures = highlight.find_in(record)?.figures.iter();
-    let ratios = figures.filter_map(|figure| Some((figure.ratio?.median, figure)));
-    ratios.min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, figure)| figure)
+/// The cells of a row, if the record has its figure.
+fn cells(highlight: &Highlight, record: &Record) -> Option<Vec<String>> {
+    let comparison = highlight.find_in(record)?;
+    let peer = known_as(comparison.peer.as_deref()?);
+    let beside = match highlight.peer {
+        Some(_) => peer.into(),
+        None => format!("the fastest peer, {peer}"),
+    };
+    Some(vec![highlight.about.into(), beside, in_words(comparison.worst()?)])
 }
 
 /// The name of a contender for a reader who does not know `cargo perf list`.
 fn known_as(peer: &str) -> &str {
     match peer {
         "crossbeam-select" => "crossbeam's `Select`",
+        "crossbeam-enum" => "crossbeam-channel",
+        "rtrb-chunks" => "rtrb",
         "tokio-mpsc" => "tokio's `mpsc`",
         "tokio" => "tokio's `broadcast`",
         _ => peer,

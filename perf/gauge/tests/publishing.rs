@@ -95,6 +95,20 @@ fn near_and_far_stand_apart_and_the_readme_has_the_worse() {
 }
 
 #[test]
+fn the_fastest_peer_is_the_one_with_the_lowest_valid_ratio() {
+    let mut record = engine(&[(9, NEAR, 7.31)]);
+    for (peer, rounds, ratio) in [("void", 8, 0.1), ("ring", 9, 0.43), ("queue", 9, 0.9)] {
+        let mut comparison = engine(&[(rounds, NEAR, ratio)]).comparisons.remove(0);
+        comparison.peer = Some(peer.into());
+        record.comparisons.push(comparison);
+    }
+    let [readme, _, plot] = published(&record);
+    assert!(readme.contains("|the fastest peer, ring|2.33 × slower|\n"), "{readme}");
+    assert!(readme.contains("|crossbeam-channel|7.31 × faster|\n"), "{readme}");
+    assert!(plot.contains("beside ring") && !plot.contains("beside queue"), "{plot}");
+}
+
+#[test]
 fn a_row_whose_medians_contradict_its_ratio_is_even_on_each_page() {
     let mut record = engine(&[(9, FAR, 1.05)]);
     record.comparisons[0].figures[0].theirs = [8.0, 8.4, 9.0].into();

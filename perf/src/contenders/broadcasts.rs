@@ -15,12 +15,12 @@ impl Broadcast for Crossbeam {
 }
 
 /// Broadcasts by sending each message to each receiver.
-struct ToEach(Vec<crossbeam_channel::Sender<u64>>);
+struct ToEach<S>(Vec<S>);
 
-impl Sender for ToEach {
+impl<S: Sender> Sender for ToEach<S> {
     #[inline]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
-        self.0.iter().try_for_each(|to| to.send(value).map_err(|_| Closed))
+        self.0.iter_mut().try_for_each(|to| to.send(value))
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! A crate supplies its constructor ([`Bounded`]) and the names of its calls (`sender!` and
 //! `receiver!`). The capabilities are built from these, as a user of the crate would build them.
+//! Each end is [`Polling`], so that the crate gets its fastest wait.
 
 use std::pin::pin;
 use std::sync::mpsc as std_mpsc;
@@ -10,13 +11,13 @@ use std::task::{Context, Waker};
 use crossfire::{MTx, Rx, Tx, mpsc, spsc};
 use pollster::block_on;
 
-use super::waiting::Polling;
+use super::waiting::{Polling, polling};
 use super::{
-    Choice, Choose, Closed, Contender, FanIn, GROUP_SIZE, Group, Many, Pair, Receiver, Router,
-    Routers, Sender,
+    ByHand, Choice, Choose, Closed, Contender, FanIn, GROUP_SIZE, Group, Many, Pair, Receiver,
+    Router, Routers, Sender,
 };
 use crate::failure::Result;
-use crate::load::{Load, Variant};
+use crate::load::Load;
 use crate::message::Message;
 
 /// The channels of one crate.
@@ -26,16 +27,18 @@ pub(crate) trait Bounded: Contender {
 
     fn mpsc<T: Message + Copy>(load: &Load) -> (Self::Tx<T>, Self::Rx<T>);
 
-    fn spsc(load: &Load) -> (impl Sender, impl Receiver) {
+    fn spsc(load: &Load) -> (impl Sender + use<Self>, impl Receiver + use<Self>) {
         Self::mpsc(load)
     }
 }
 
 impl<B: Bounded> Pair for B {
-    fn pair(&self, load: &Load) -> Result<(impl Sender, impl Receiver)> {
+    fn pair(&self, load: &Load) -> Result<(impl Sender + use<B>, impl Receiver + use<B>)> {
         Ok(B::spsc(load))
     }
 }
+
+impl<B: Bounded> ByHand for B {}
 
 impl<B: Bounded> FanIn for B {
     type Sender = B::Tx<u64>;
@@ -69,14 +72,14 @@ impl<S: Sender> Router for Vec<S> {
     }
 }
 
-impl<B: Bounded> Choose for B {
+impl<P: ByHand> Choose for P {
     fn choose(&self, load: &Load, choice: Choice) -> Group<impl Sender, impl Receiver> {
-        let (to, receivers) = (0..GROUP_SIZE).map(|_| B::spsc(load)).unzip();
+        let (to, receivers) = (0..GROUP_SIZE).map(|_| self.pair(load)).collect::<Result<_>>()?;
         Ok((Chooser { to, choice, next: 0 }, receivers))
     }
 }
 
-/// Sends each message to one of several channels.
+/// Sends each message to one of [`GROUP_SIZE`] channels. A division by that constant costs nothing.
 struct Chooser<S> {
     to: Vec<S>,
     choice: Choice,
@@ -87,18 +90,18 @@ struct Chooser<S> {
 impl<S: Sender> Sender for Chooser<S> {
     #[inline]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
-        let (first, count) = (self.next, self.to.len());
+        let first = self.next;
         if let Choice::ByKey = self.choice {
-            return self.to[hash(value) % count].send(value);
+            return self.to[hash(value) % GROUP_SIZE].send(value);
         }
-        for at in (first..first + count).map(|turn| turn % count) {
+        for at in (first..first + GROUP_SIZE).map(|turn| turn % GROUP_SIZE) {
             if self.to[at].try_send(value) {
                 self.next = at + 1;
                 return Ok(());
             }
         }
         self.next = first + 1;
-        self.to[first % count].send(value)
+        self.to[first % GROUP_SIZE].send(value)
     }
 }
 
@@ -143,22 +146,16 @@ macro_rules! receiver {
 }
 pub(super) use receiver;
 
-/// Ends that poll before they block, if the load asks for that.
-fn polling<S, R>((tx, rx): (S, R), load: &Load) -> (Polling<S>, Polling<R>) {
-    let spins = load.variant == Variant::Spin;
-    (Polling { end: tx, spins }, Polling { end: rx, spins })
-}
-
 /// crossbeam-channel: the usual choice. It polls by itself, and has no batch operations.
 #[derive(Default)]
 pub(crate) struct Crossbeam;
 
 impl Bounded for Crossbeam {
-    type Tx<T: Message + Copy> = crossbeam_channel::Sender<T>;
-    type Rx<T: Message + Copy> = crossbeam_channel::Receiver<T>;
+    type Tx<T: Message + Copy> = Polling<crossbeam_channel::Sender<T>>;
+    type Rx<T: Message + Copy> = Polling<crossbeam_channel::Receiver<T>>;
 
     fn mpsc<T: Message + Copy>(load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
-        crossbeam_channel::bounded(load.shared_capacity())
+        polling(crossbeam_channel::bounded(load.shared_capacity()))
     }
 }
 
@@ -175,12 +172,12 @@ impl Bounded for Crossfire {
 
     fn mpsc<T: Message + Copy>(load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
         crossfire::detect_backoff_cfg();
-        polling(mpsc::bounded_blocking(load.shared_capacity()), load)
+        polling(mpsc::bounded_blocking(load.shared_capacity()))
     }
 
-    fn spsc(load: &Load) -> (impl Sender, impl Receiver) {
+    fn spsc(load: &Load) -> (impl Sender + use<>, impl Receiver + use<>) {
         crossfire::detect_backoff_cfg();
-        polling(spsc::bounded_blocking::<u64>(load.capacity), load)
+        polling(spsc::bounded_blocking::<u64>(load.capacity))
     }
 }
 
@@ -199,7 +196,7 @@ impl Bounded for Rapidfire {
 
     fn mpsc<T: Message + Copy>(load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
         let (sender, from) = rapidfire::mpsc::bounded(load.shared_capacity());
-        polling((sender, RapidfireRx { from, batch: Vec::new() }), load)
+        polling((sender, RapidfireRx { from, batch: Vec::new() }))
     }
 }
 
@@ -238,12 +235,12 @@ impl<T: Message> Receiver<T> for RapidfireRx<T> {
 pub(crate) struct Fanring;
 
 impl Bounded for Fanring {
-    type Tx<T: Message + Copy> = FanringTx<T>;
-    type Rx<T: Message + Copy> = fanring::mpsc::Receiver<T>;
+    type Tx<T: Message + Copy> = Polling<FanringTx<T>>;
+    type Rx<T: Message + Copy> = Polling<fanring::mpsc::Receiver<T>>;
 
     fn mpsc<T: Message + Copy>(load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
         let (sender, receiver) = fanring::mpsc::channel(load.capacity);
-        (FanringTx(Some(sender)), receiver)
+        polling((FanringTx(Some(sender)), receiver))
     }
 }
 
@@ -275,7 +272,7 @@ receiver!(fanring::mpsc::Receiver<T>, Self::recv, Self::try_recv);
 pub(crate) struct Std;
 
 impl Pair for Std {
-    fn pair(&self, load: &Load) -> Result<(impl Sender, impl Receiver)> {
+    fn pair(&self, load: &Load) -> Result<(impl Sender + use<>, impl Receiver + use<>)> {
         Ok(std_mpsc::sync_channel(load.capacity))
     }
 }

@@ -2,28 +2,22 @@
 //! single-producer form.
 //!
 //! The receivers poll in threads of the scenario, which has to know when a receiver has everything.
-//! One poll finds all published messages. For single receives, up to 64 messages are copied out of
-//! one poll, as the crate's own loops would handle them. A dependent receiver gets these 64
-//! messages after the copy.
+//! One poll finds all published messages, and the receiver reads them in place, as the crate's own
+//! consumer threads do.
 //!
 //! Neither `publish` nor the crate's busy-spinning consumers yield, so both collapse if there are
-//! more threads than cores. This contender uses `try_publish` and polls, with the waiting of
-//! [`waiting`].
-
-use std::collections::VecDeque;
+//! more threads than cores. This contender uses `try_publish` and polls, with [`waiting`].
 
 use disruptor::{
     BusySpinWithSpinLoopHint, EventGuard, EventPoller, MultiConsumerBarrier, MultiProducerBarrier,
     Polling, Producer, SingleProducerBarrier, build_multi_producer, build_single_producer,
 };
 
-use super::gateways::Stamped;
+use super::gateways::{Gateways, Opened, Stamped, Way, as_one_channel, deal};
 use super::{Broadcast, Closed, Diamond, GROUP_SIZE, Group, Pair, Receiver, Sender, waiting};
 use crate::failure::Result;
 use crate::load::Load;
 
-/// Messages copied out of one poll for single receives, at most.
-const POLLED: u64 = 64;
 /// The strategy of the crate's own consumer threads, which are not used here.
 const WAIT: BusySpinWithSpinLoopHint = BusySpinWithSpinLoopHint;
 
@@ -32,32 +26,47 @@ pub(crate) struct Disruptor;
 
 struct Publisher<P>(P);
 
-enum Poller {
+pub(crate) enum Poller {
     Multi(EventPoller<u64, MultiProducerBarrier>),
     Single(EventPoller<u64, SingleProducerBarrier>),
     AfterAll(EventPoller<u64, MultiConsumerBarrier>),
 }
 
-struct Subscriber {
-    poller: Poller,
-    /// Messages that were polled but not yet received.
-    polled: VecDeque<u64>,
-}
-
 impl Pair for Disruptor {
-    fn pair(&self, load: &Load) -> Result<(impl Sender, impl Receiver)> {
+    fn pair(&self, load: &Load) -> Result<(impl Sender + use<>, impl Receiver + use<>)> {
         let (poller, builder) = build_single_producer(load.capacity, || 0, WAIT).new_event_poller();
-        Ok((Publisher(builder.build()), Subscriber::new(Poller::Single(poller))))
+        Ok((Publisher(builder.build()), Poller::Single(poller)))
     }
 }
 
-/// The ring for several producers, which returns the position of each message. A stamp, too, takes its number from a
-/// counter that any other sender could use.
+/// Opens the ring for several producers.
+fn shared(capacity: usize, senders: usize) -> (Vec<impl Sender>, Poller) {
+    let (poller, builder) = build_multi_producer(capacity, || 0, WAIT).new_event_poller();
+    let senders = vec![builder.build(); senders].into_iter().map(Publisher).collect();
+    (senders, Poller::Multi(poller))
+}
+
+/// The ring for several producers returns the position of each message. A stamp, too, takes its number from a counter
+/// that any other sender could use.
 impl Stamped for Disruptor {
     fn stamped(&self, load: &Load, senders: usize) -> Result<(Vec<impl Sender>, impl Receiver)> {
-        let (poller, builder) = build_multi_producer(load.capacity, || 0, WAIT).new_event_poller();
-        let senders = vec![builder.build(); senders].into_iter().map(Publisher).collect();
-        Ok((senders, Subscriber::new(Poller::Multi(poller))))
+        Ok(shared(load.capacity, senders))
+    }
+}
+
+/// All channels are one ring.
+impl Gateways for Disruptor {
+    type Inputs = Poller;
+
+    fn gateways(
+        &self,
+        load: &Load,
+        gateways: usize,
+        channels: usize,
+        _: Way,
+    ) -> Opened<impl Sender, Poller> {
+        let (senders, poller) = shared(as_one_channel(load, channels).shared_capacity(), gateways);
+        Ok((deal(senders.into_iter(), gateways), poller))
     }
 }
 
@@ -69,7 +78,7 @@ impl Broadcast for Disruptor {
         let (third, builder) = builder.new_event_poller();
         let (fourth, builder) = builder.new_event_poller();
         let pollers: [_; GROUP_SIZE] = [first, second, third, fourth].map(Poller::Single);
-        Ok((Publisher(builder.build()), Vec::from(pollers.map(Subscriber::new))))
+        Ok((Publisher(builder.build()), Vec::from(pollers)))
     }
 }
 
@@ -79,7 +88,7 @@ impl Diamond for Disruptor {
         let (second, builder) = builder.new_event_poller();
         let (third, builder) = builder.and_then().new_event_poller();
         let pollers = [Poller::Single(first), Poller::Single(second), Poller::AfterAll(third)];
-        Ok((Publisher(builder.build()), Vec::from(pollers.map(Subscriber::new))))
+        Ok((Publisher(builder.build()), Vec::from(pollers)))
     }
 }
 
@@ -103,50 +112,21 @@ impl<P: Producer<u64> + Send + 'static> Sender for Publisher<P> {
     }
 }
 
-impl Subscriber {
-    fn new(poller: Poller) -> Self {
-        Self { poller, polled: VecDeque::with_capacity(POLLED as usize) }
-    }
-}
+impl Receiver for Poller {
+    const READS_BATCHES: bool = true;
 
-impl Receiver for Subscriber {
     #[inline]
     fn recv(&mut self) -> Result<u64, Closed> {
-        if self.polled.is_empty() {
-            let polled = &mut self.polled;
-            self.poller.poll(POLLED, |value| polled.push_back(*value))?;
-        }
-        self.polled.pop_front().ok_or(Closed)
+        let mut received = 0;
+        self.handle_batch(1, |value| received = value).map(|_| received)
     }
 
     #[inline]
     fn handle_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
-        self.handle_batch_by_ref(max, |value| take(*value))
-    }
-
-    #[inline]
-    fn handle_batch_by_ref(
-        &mut self,
-        max: usize,
-        mut read: impl FnMut(&u64),
-    ) -> Result<usize, Closed> {
-        if self.polled.is_empty() {
-            return self.poller.poll(max as u64, read);
-        }
-        let available = self.polled.len().min(max);
-        self.polled.drain(..available).for_each(|value| read(&value));
-        Ok(available)
-    }
-}
-
-impl Poller {
-    /// Polls until there are messages. Returns their number.
-    #[inline]
-    fn poll(&mut self, max: u64, mut take: impl FnMut(&u64)) -> Result<usize, Closed> {
         waiting::spin_until(|| match self {
-            Self::Multi(poller) => read(poller.take(max), &mut take),
-            Self::Single(poller) => read(poller.take(max), &mut take),
-            Self::AfterAll(poller) => read(poller.take(max), &mut take),
+            Self::Multi(poller) => read(poller.take(max as u64), &mut take),
+            Self::Single(poller) => read(poller.take(max as u64), &mut take),
+            Self::AfterAll(poller) => read(poller.take(max as u64), &mut take),
         })
     }
 }
@@ -154,11 +134,11 @@ impl Poller {
 #[inline]
 fn read<B>(
     polled: Result<EventGuard<'_, u64, B>, Polling>,
-    take: &mut impl FnMut(&u64),
+    take: &mut impl FnMut(u64),
 ) -> Option<Result<usize, Closed>> {
     match polled {
         Ok(mut events) => {
-            let count = (&mut events).map(take).count();
+            let count = (&mut events).map(|&value| take(value)).count();
             Some(Ok(count))
         }
         Err(Polling::NoEvents) => None,

@@ -5,6 +5,18 @@ use std::thread;
 use crate::failure::{Failure, Result};
 use crate::message::Sequenced;
 
+/// Messages received at once in a batch, at most.
+pub(crate) const BATCH_RECEIVED: usize = 256;
+
+/// How many messages a receiver asks for at once.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reading {
+    /// One, unless the contender [reads batches](Receiver::READS_BATCHES) anyway.
+    Singles,
+    /// Up to [`BATCH_RECEIVED`].
+    Batches,
+}
+
 /// The other end of the channel has gone.
 #[derive(Debug)]
 pub(crate) struct Closed;
@@ -40,6 +52,9 @@ pub(crate) trait Router: Send + 'static {
 
 /// Receives messages. Blocks while there are none.
 pub(crate) trait Receiver<T = u64>: Send + 'static {
+    /// Whether the contender's way to read is a batch in place, also where mainspring receives one by one.
+    const READS_BATCHES: bool = false;
+
     fn recv(&mut self) -> Result<T, Closed>;
 
     /// Receives without blocking. `None` if the channel is empty or closed, or has no such call.
@@ -59,6 +74,24 @@ pub(crate) trait Receiver<T = u64>: Send + 'static {
     fn handle_batch(&mut self, max: usize, mut take: impl FnMut(T)) -> Result<usize, Closed> {
         take(self.recv()?);
         Ok(1 + self.try_handle_batch(max - 1, take))
+    }
+
+    /// Receives `count` messages.
+    #[inline]
+    fn recv_exactly(
+        &mut self,
+        count: u64,
+        reading: Reading,
+        mut take: impl FnMut(T),
+    ) -> Result<(), Closed> {
+        if reading == Reading::Singles && !Self::READS_BATCHES {
+            return (0..count).try_for_each(|_| self.recv().map(&mut take));
+        }
+        let mut left = count as usize;
+        while left > 0 {
+            left -= self.handle_batch(left.min(BATCH_RECEIVED), &mut take)?;
+        }
+        Ok(())
     }
 
     /// Receives a message by reference, without a copy if the contender supports it.

@@ -5,13 +5,14 @@
 
 use std::hint::black_box;
 
-use mainspring::{Merge, SharedSender};
+use mainspring::{Broadcaster, Merge, SharedSender};
 
 use super::actors::TaskMerge;
-use super::channels::Crossbeam;
+use super::channels::{Bounded, Crossbeam};
 use super::mainspring::Mainspring;
 use super::singles::Inputs;
 use super::tasks::{TaskReceiver, TaskSender, TokioMpsc};
+use super::waiting::Polling;
 use super::{Closed, Contender, Receiver, Sender, several};
 use crate::failure::{Failure, Result};
 use crate::load::{Load, Variant};
@@ -29,6 +30,10 @@ pub(crate) enum Way {
     Plain,
     /// Each gateway has a clone of each channel's `SharedSender`.
     Shared,
+    /// The merge has two inputs, and each channel is a lane to one of them. All have plain messages.
+    Lanes,
+    /// Each channel is a group with a `Broadcaster`, and the merge reads a member of each.
+    Broadcasts,
 }
 
 /// The senders of each gateway, and the inputs of the reader.
@@ -64,8 +69,15 @@ pub(crate) trait TaskGateways: Contender {
     ) -> Opened<impl TaskSender, impl TaskReceiver>;
 }
 
+/// The load of a peer that has one channel in place of several.
+///
+/// That channel has the slots of at most four. A larger ring would leave the cache, and only slow the peer down.
+pub(super) fn as_one_channel(load: &Load, channels: usize) -> Load {
+    load.with_senders(channels.min(4))
+}
+
 /// Gives each gateway the same number of senders.
-fn deal<S>(senders: impl ExactSizeIterator<Item = S>, gateways: usize) -> Vec<Vec<S>> {
+pub(super) fn deal<S>(senders: impl ExactSizeIterator<Item = S>, gateways: usize) -> Vec<Vec<S>> {
     let (each, mut senders) = (senders.len() / gateways, senders);
     (0..gateways).map(|_| senders.by_ref().take(each).collect()).collect()
 }
@@ -75,6 +87,7 @@ enum Gateway {
     Plain(mainspring::Sender<u64>),
     Stamping(mainspring::Sender<u64>),
     Shared(SharedSender<u64>),
+    Broadcasting(Broadcaster<u64>),
 }
 
 impl Gateway {
@@ -84,6 +97,7 @@ impl Gateway {
             Self::Plain(sender) => Self::Plain(sender.new_lane()),
             Self::Stamping(sender) => Self::Stamping(sender.new_lane()),
             Self::Shared(sender) => Self::Shared(sender.clone()),
+            Self::Broadcasting(sender) => Self::Broadcasting(sender.new_lane()),
         }
     }
 }
@@ -98,6 +112,7 @@ impl Sender for Gateway {
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         let seq = match self {
             Self::Plain(sender) => return Sender::send(sender, value),
+            Self::Broadcasting(sender) => return Sender::send(sender, value),
             Self::Stamping(sender) => sender.send_stamped(value),
             Self::Shared(sender) => sender.send_stamped(value),
         };
@@ -111,6 +126,7 @@ impl TaskSender for Gateway {
     async fn send(&mut self, value: u64) -> Result<(), Closed> {
         let seq = match self {
             Self::Plain(sender) => return TaskSender::send(sender, value).await,
+            Self::Broadcasting(sender) => return TaskSender::send(sender, value).await,
             Self::Stamping(sender) => sender.send_stamped_async(value).await,
             Self::Shared(sender) => sender.send_stamped_async(value).await,
         };
@@ -122,23 +138,36 @@ impl TaskSender for Gateway {
 impl Mainspring {
     /// Opens the channels of a merge.
     fn merged(&self, channels: usize, way: Way) -> Result<(Vec<Gateway>, Merge<u64>)> {
-        let channel = |nth: usize| {
-            let (sender, mut receiver) = self.0.channel();
-            match way {
-                Way::Shared => (Gateway::Shared(sender.into_shared()), Merge::from(receiver)),
-                Way::Plain => (Gateway::Plain(sender), Merge::from(receiver)),
-                Way::Mixed if nth % 2 == 1 => (Gateway::Plain(sender), Merge::from(receiver)),
-                Way::Own | Way::Mixed => (Gateway::Stamping(sender), Merge::from(receiver)),
-                Way::Watched => {
-                    // The input keeps the handle.
-                    let progress = receiver.progress();
-                    let keep = move |value| (&progress, value).1;
-                    (Gateway::Plain(sender), receiver.map_then(keep, 0))
-                }
-            }
-        };
-        let (senders, inputs): (_, Vec<_>) = (0..channels).map(channel).unzip();
+        let count = if way == Way::Lanes { 2 } else { channels };
+        let (mut senders, inputs): (Vec<_>, Vec<_>) =
+            (0..count).map(|nth| self.input(nth, way)).unzip();
+        for nth in count..channels {
+            senders.push(senders[nth % count].another());
+        }
         Ok((senders, Merge::new(inputs).map_err(Failure::set_up)?))
+    }
+
+    /// Opens one input of a merge.
+    fn input(&self, nth: usize, way: Way) -> (Gateway, Merge<u64>) {
+        if way == Way::Broadcasts {
+            let group = self.0.group();
+            let member = group.subscribe();
+            return (Gateway::Broadcasting(group.broadcaster()), Merge::from(member));
+        }
+
+        let (sender, mut receiver) = self.0.channel();
+        let gateway = match way {
+            Way::Shared => Gateway::Shared(sender.into_shared()),
+            Way::Own => Gateway::Stamping(sender),
+            Way::Mixed if nth.is_multiple_of(2) => Gateway::Stamping(sender),
+            _ => Gateway::Plain(sender),
+        };
+        if way == Way::Watched {
+            // The input keeps the handle.
+            let progress = receiver.progress();
+            return (gateway, receiver.map_then(move |value| (&progress, value).1, 0));
+        }
+        (gateway, Merge::from(receiver))
     }
 }
 
@@ -197,13 +226,13 @@ impl Gateways for Select {
     ) -> Opened<impl Sender, Self::Inputs> {
         let (senders, receivers): (Vec<_>, _) =
             (0..channels).map(|_| crossbeam_channel::bounded(load.capacity)).unzip();
-        Ok((deal(senders.into_iter(), gateways), receivers))
+        Ok((deal(senders.into_iter().map(Polling), gateways), receivers))
     }
 }
 
 /// All channels are one.
-impl Gateways for Crossbeam {
-    type Inputs = crossbeam_channel::Receiver<u64>;
+impl<B: Bounded> Gateways for B {
+    type Inputs = B::Rx<u64>;
 
     fn gateways(
         &self,
@@ -212,7 +241,7 @@ impl Gateways for Crossbeam {
         channels: usize,
         _: Way,
     ) -> Opened<impl Sender, Self::Inputs> {
-        let (sender, receiver) = crossbeam_channel::bounded(channels * load.capacity);
+        let (sender, receiver) = B::mpsc(&as_one_channel(load, channels));
         Ok((vec![vec![sender]; gateways], receiver))
     }
 }
@@ -221,15 +250,16 @@ impl Gateways for Crossbeam {
 #[derive(Default)]
 pub(crate) struct OneEnum;
 
+#[derive(Clone, Copy)]
 enum Request {
     Order(u64),
     Cancel(u64),
 }
 
-pub(crate) struct Requests(crossbeam_channel::Receiver<Request>);
+pub(crate) struct Requests(Polling<crossbeam_channel::Receiver<Request>>);
 
 struct Requester {
-    to: crossbeam_channel::Sender<Request>,
+    to: Polling<crossbeam_channel::Sender<Request>>,
     cancels: bool,
 }
 
@@ -243,7 +273,7 @@ impl Gateways for OneEnum {
         channels: usize,
         _: Way,
     ) -> Opened<impl Sender, Requests> {
-        let (to, receiver) = crossbeam_channel::bounded(channels * load.capacity);
+        let (to, receiver) = Crossbeam::mpsc(&as_one_channel(load, channels));
         let senders = (0..channels).map(|nth| Requester { to: to.clone(), cancels: nth % 2 == 1 });
         Ok((deal(senders, gateways), Requests(receiver)))
     }
@@ -253,13 +283,13 @@ impl Sender for Requester {
     #[inline]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         let request = if self.cancels { Request::Cancel(value) } else { Request::Order(value) };
-        self.to.send(request).map_err(|_| Closed)
+        self.to.send(request)
     }
 }
 
 impl Inputs for Requests {
     fn reader(&mut self) -> impl FnMut() -> Result<u64, Closed> {
-        || match self.0.recv().map_err(|_| Closed)? {
+        || match self.0.recv()? {
             Request::Order(value) | Request::Cancel(value) => Ok(value),
         }
     }

@@ -2,6 +2,7 @@
 
 use clap::builder::PossibleValue;
 
+use super::Wait;
 use crate::load::Variant;
 use crate::versions;
 
@@ -45,9 +46,13 @@ contenders! {
     OneEnum: gateways::OneEnum = "crossbeam-enum" in "crossbeam-channel",
         "one channel of crossbeam_channel, with an enum that has a variant for each input";
     Rtrb: rtrb::Rtrb = "rtrb" in "rtrb",
-        "a plain ring with one sender and one receiver; waiting threads spin, then yield";
+        "a plain ring with one sender and one receiver, read by pop";
+    RtrbChunks: rtrb::RtrbChunks = "rtrb-chunks" in "rtrb",
+        "the same ring, read in chunks of all available messages";
     Disruptor: disruptor::Disruptor = "disruptor" in "disruptor",
-        "one ring that all receivers read by polling";
+        "one ring for all receivers, which read batches in place";
+    PhotonRing: photon_ring::PhotonRing = "photon-ring" in "photon-ring",
+        "one ring of plain data for all receivers, which copy single messages";
     TokioBroadcast: broadcasts::TokioBroadcast = "tokio" in "tokio",
         "tokio::sync::broadcast, used from threads or from tasks";
     TokioMpsc: tasks::TokioMpsc = "tokio-mpsc" in "tokio",
@@ -73,13 +78,11 @@ contenders! {
     TokioWatch: states::TokioWatch = "tokio-watch" in "tokio",
         "tokio::sync::watch, used from threads";
     ArcSwap: states::ArcSwap = "arc-swap" in "arc-swap",
-        "arc_swap::ArcSwap; readers poll, spin, then yield";
+        "arc_swap::ArcSwap; readers poll";
     Crossfire: channels::Crossfire = "crossfire" in "crossfire",
         "crossfire::spsc for one sender, otherwise mpsc (bounded), used from tasks or from threads";
-    CrossfireSpin: channels::Crossfire = "crossfire-spin" in "crossfire",
-        "crossfire; waiting threads spin and yield before they call its blocking operations";
     Rapidfire: channels::Rapidfire = "rapidfire" in "rapidfire",
-        "rapidfire::mpsc::bounded, with recv_many; waiting threads spin and yield before they sleep";
+        "rapidfire::mpsc::bounded, with recv_many";
     Tachyonix: tasks::Tachyonix = "tachyonix" in "tachyonix",
         "tachyonix::channel, used from tasks";
     Fanring: channels::Fanring = "fanring" in "fanring",
@@ -97,12 +100,20 @@ impl ContenderId {
         self.package() == Self::Mainspring.package()
     }
 
+    /// The waits that a thread of this contender can have where a scenario uses the blocking calls.
+    pub(crate) fn waits(self) -> &'static [Wait] {
+        match self.package() {
+            "mainspring" | "clocked-dispatch" => &[Wait::Own],
+            "rtrb" | "disruptor" | "photon-ring" => Wait::POLLING,
+            _ => Wait::ALL,
+        }
+    }
+
     pub(crate) fn variant(self) -> Variant {
         match self {
             Self::Thread => Variant::Thread,
             Self::Plain => Variant::Plain,
             Self::Alone => Variant::Alone,
-            Self::CrossfireSpin | Self::Rapidfire => Variant::Spin,
             _ => Variant::Usual,
         }
     }

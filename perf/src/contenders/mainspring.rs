@@ -35,7 +35,7 @@ impl AsRef<Engine> for Mainspring {
 }
 
 impl Pair for Mainspring {
-    fn pair(&self, _: &Load) -> Result<(impl Sender, impl Receiver)> {
+    fn pair(&self, _: &Load) -> Result<(impl Sender + use<>, impl Receiver + use<>)> {
         Ok(self.0.channel())
     }
 }

@@ -1,12 +1,12 @@
 //! rtrb: a ring for exactly one sender and one receiver, without an order across rings and without
 //! blocking calls. It is the usual choice for a single pair.
 //!
-//! Batches write and read chunks of all available slots. Both ends wait with [`waiting`], as the
-//! disruptor does.
+//! Batches write and read chunks of all available slots. Both ends poll with [`waiting`]. A user can read a stream by
+//! `pop` or in chunks, and either can be the faster way. So each is a contender.
 
 use rtrb::{Consumer, Producer, RingBuffer};
 
-use super::{Closed, Pair, Receiver, Sender, waiting};
+use super::{ByHand, Closed, Pair, Receiver, Sender, waiting};
 use crate::failure::Result;
 use crate::load::Load;
 use crate::message::Message;
@@ -15,8 +15,39 @@ use crate::message::Message;
 pub(crate) struct Rtrb;
 
 impl Pair for Rtrb {
-    fn pair(&self, load: &Load) -> Result<(impl Sender, impl Receiver)> {
+    fn pair(&self, load: &Load) -> Result<(impl Sender + use<>, impl Receiver + use<>)> {
         Ok(RingBuffer::new(load.capacity))
+    }
+}
+
+impl ByHand for Rtrb {}
+
+#[derive(Default)]
+pub(crate) struct RtrbChunks;
+
+impl Pair for RtrbChunks {
+    fn pair(&self, load: &Load) -> Result<(impl Sender + use<>, impl Receiver + use<>)> {
+        let (producer, consumer) = RingBuffer::new(load.capacity);
+        Ok((producer, Chunks(consumer)))
+    }
+}
+
+impl ByHand for RtrbChunks {}
+
+/// A consumer that reads every stream in chunks.
+struct Chunks(Consumer<u64>);
+
+impl Receiver for Chunks {
+    const READS_BATCHES: bool = true;
+
+    #[inline]
+    fn recv(&mut self) -> Result<u64, Closed> {
+        self.0.recv()
+    }
+
+    #[inline]
+    fn handle_batch(&mut self, max: usize, take: impl FnMut(u64)) -> Result<usize, Closed> {
+        self.0.handle_batch(max, take)
     }
 }
 
@@ -50,7 +81,7 @@ impl<T: Message + Copy> Sender<T> for Producer<T> {
     }
 }
 
-impl<T: Message> Receiver<T> for Consumer<T> {
+impl<T: Message + Copy> Receiver<T> for Consumer<T> {
     #[inline]
     fn recv(&mut self) -> Result<T, Closed> {
         waiting::spin_until(|| {
@@ -68,16 +99,16 @@ impl<T: Message> Receiver<T> for Consumer<T> {
     }
 
     #[inline]
-    fn handle_batch(&mut self, max: usize, take: impl FnMut(T)) -> Result<usize, Closed> {
-        let available = waiting::spin_until(|| {
-            let abandoned = self.is_abandoned();
-            match self.slots().min(max) {
-                0 => abandoned.then_some(Err(Closed)),
-                available => Some(Ok(available)),
-            }
+    fn handle_batch(&mut self, max: usize, mut take: impl FnMut(T)) -> Result<usize, Closed> {
+        let available = waiting::spin_until(|| match self.slots().min(max) {
+            // The producer has gone, so this second read finds any last message.
+            0 => (self.is_abandoned() && self.is_empty()).then_some(Err(Closed)),
+            available => Some(Ok(available)),
         })?;
         let chunk = self.read_chunk(available).map_err(|_| Closed)?;
-        chunk.into_iter().for_each(take);
+        let (first, second) = chunk.as_slices();
+        first.iter().chain(second).for_each(|&value| take(value));
+        chunk.commit_all();
         Ok(available)
     }
 }

@@ -4,30 +4,26 @@
 //!  mutex       S ─▶ [lock, seq += 1, send] ─▶ R
 //!  thread      S ─▶ sequencer: seq += 1 ────▶ R
 //!  receiver    S ───────────────────────────▶ R: seq += 1
-//!  heap        S: seq += 1 ─▶ worker ───────▶ R: sorts
+//!  turns       S ─▶ [lock, note the worker] ─▶ worker ─▶ R: follows the notes
 //! ```
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 use rtrb::{Consumer, Producer, RingBuffer};
 
-use super::channels::{Bounded, hash};
+use super::channels::{Bounded, Crossbeam, hash};
 use super::ends::spawn;
-use super::gateways::{Gateways, Opened, Way};
+use super::gateways::{Gateways, Opened, Way, as_one_channel};
 use super::singles::Inputs;
+use super::waiting::Polling;
 use super::{
-    Closed, Many, Order, OrderedReceiver, Receiver, Reorder, SENDERS, Sender, WORKERS, waiting,
+    BATCH_RECEIVED, ByHand, Closed, Many, Order, OrderedReceiver, Receiver, Reorder, SENDERS,
+    Sender, WORKERS, waiting,
 };
 use crate::failure::Result;
 use crate::load::Load;
 use crate::message::Sequenced;
-
-/// Messages that a sequencer reads from one channel at once, at most.
-const BATCH_MAX: usize = 64;
 
 /// Receives messages that carry their sequence numbers.
 pub(crate) struct WithSeq<R>(R);
@@ -94,7 +90,7 @@ pub(crate) struct MutexCrossbeam;
 
 /// All channels are one.
 impl Gateways for MutexCrossbeam {
-    type Inputs = WithSeq<crossbeam_channel::Receiver<Sequenced>>;
+    type Inputs = WithSeq<Polling<crossbeam_channel::Receiver<Sequenced>>>;
 
     fn gateways(
         &self,
@@ -103,7 +99,7 @@ impl Gateways for MutexCrossbeam {
         channels: usize,
         _: Way,
     ) -> Opened<impl Sender, Self::Inputs> {
-        let (to, receiver) = crossbeam_channel::bounded(channels * load.capacity);
+        let (to, receiver) = Crossbeam::mpsc(&as_one_channel(load, channels));
         let senders = Locking::all(vec![to], gateways).map(|sender| vec![sender]);
         Ok((senders.collect(), WithSeq(receiver)))
     }
@@ -146,7 +142,7 @@ fn round(
     for (nth, ring) in from.iter_mut().enumerate() {
         // This order matters: after the producer has gone, the next line sees all of its messages.
         all_gone &= ring.is_abandoned();
-        let available = ring.slots().min(BATCH_MAX);
+        let available = ring.slots().min(BATCH_RECEIVED);
         if available == 0 {
             continue;
         }
@@ -195,7 +191,7 @@ impl Poller {
                 // This order matters: after the producer has gone, the next line sees all of its
                 // messages.
                 all_gone &= rings[*turn].is_abandoned();
-                *available = rings[*turn].slots().min(BATCH_MAX);
+                *available = rings[*turn].slots().min(BATCH_RECEIVED);
                 if *available > 0 {
                     return Some(Ok(()));
                 }
@@ -217,63 +213,60 @@ impl OrderedReceiver for Poller {
     }
 }
 
-/// The senders share a counter, and the receiver sorts the output of the workers in a heap.
-impl<B: Bounded> Reorder for B {
+/// A sender notes the worker of each message in one more channel, which tells the receiver where the next one is.
+///
+/// Every queue is bounded, as in mainspring, and holds as much as the lanes that it stands for.
+impl<P: ByHand> Reorder for P {
     fn reorder(&self, load: &Load) -> Many<impl Sender, impl OrderedReceiver> {
-        let (output, from) = B::mpsc::<Sequenced>(&load.with_senders(WORKERS));
-        let mut workers = Vec::new();
-        for mut output in vec![output; WORKERS] {
-            let (worker, mut input) = B::mpsc::<Sequenced>(&load.with_senders(SENDERS));
-            workers.push(worker);
+        let (mut inputs, mut outputs) = (Vec::new(), Vec::new());
+        for _ in 0..WORKERS {
+            let (input, mut jobs) = self.pair(&load.with_capacity(SENDERS * load.capacity))?;
+            let (mut results, output) = self.pair(load)?;
             spawn(Box::new(move || {
                 loop {
-                    output.send(input.recv()?)?;
+                    results.send(jobs.recv()?)?;
                 }
             }))?;
+            inputs.push(input);
+            outputs.push(output);
         }
-        let sender = Counting { next: Arc::new(AtomicU64::new(1)), workers };
-        Ok((vec![sender; SENDERS], vec![Sorting { from, early: BinaryHeap::new(), last: 0 }]))
+
+        let in_flight = WORKERS * (SENDERS + 1) * load.capacity;
+        let (to_turns, turns) = self.pair(&load.with_capacity(in_flight))?;
+        let splitter = Arc::new(Mutex::new(Splitter { inputs, turns: to_turns }));
+        Ok((vec![splitter; SENDERS], vec![Joiner { outputs, turns, last: 0 }]))
     }
 }
 
-#[derive(Clone)]
-struct Counting<S> {
-    next: Arc<AtomicU64>,
-    workers: Vec<S>,
+/// The channels to the workers, and the channel of their turns. The senders share it under a mutex.
+struct Splitter<S> {
+    inputs: Vec<S>,
+    turns: S,
 }
 
-impl<S: Sender<Sequenced>> Sender for Counting<S> {
+impl<S: Sender> Sender for Arc<Mutex<Splitter<S>>> {
     #[inline]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
-        // Relaxed: the counter publishes no other data.
-        let seq = self.next.fetch_add(1, Relaxed);
-        self.workers[hash(value) % WORKERS].send((seq, value))
+        let worker = hash(value) % WORKERS;
+        let mut splitter = self.lock();
+        splitter.inputs[worker].send(value)?;
+        splitter.turns.send(worker as u64)
     }
 }
 
-struct Sorting<R> {
-    from: R,
-    /// Messages that have overtaken an earlier one. Nothing limits their number.
-    early: BinaryHeap<Reverse<Sequenced>>,
+/// Receives from the worker whose turn it is.
+struct Joiner<R> {
+    outputs: Vec<R>,
+    turns: R,
+    /// The last sequence number.
     last: u64,
 }
 
-impl<R: Receiver<Sequenced>> OrderedReceiver for Sorting<R> {
+impl<R: Receiver> OrderedReceiver for Joiner<R> {
     #[inline]
     fn recv(&mut self) -> Result<Sequenced, Closed> {
+        let worker = self.turns.recv()? as usize;
         self.last += 1;
-        if let Some(&Reverse(first)) = self.early.peek()
-            && first.0 == self.last
-        {
-            self.early.pop();
-            return Ok(first);
-        }
-        loop {
-            let (seq, value) = self.from.recv()?;
-            if seq == self.last {
-                return Ok((seq, value));
-            }
-            self.early.push(Reverse((seq, value)));
-        }
+        Ok((self.last, self.outputs[worker].recv()?))
     }
 }

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Release};
 
 use crossbeam_channel::bounded;
-use mainspring::{Merge, Progress};
+use mainspring::Progress;
 use tokio::sync::broadcast;
 
 use super::broadcasts::TokioBroadcast;
 use super::channels::Crossbeam;
 use super::mainspring::Mainspring;
-use super::{Closed, Contender, Group, Receiver, Sender};
+use super::{Closed, Contender, Group, Reading, Receiver, Sender, waiting};
 use crate::failure::{Failure, Result};
 use crate::load::Load;
 
@@ -81,35 +81,22 @@ pub(crate) trait Inputs: Send + 'static {
     /// Returns a call that waits for a message of any channel. It borrows the ends, as crossbeam's `Select` does.
     fn reader(&mut self) -> impl FnMut() -> Result<u64, Closed>;
 
-    /// Receives `count` messages, in batches of at most `max` if the contender has such a call.
+    /// Receives `count` messages, in batches if `reading` says so and the contender has such a call.
     #[inline]
-    fn read(&mut self, count: u64, _max: usize, mut take: impl FnMut(u64)) -> Result<(), Closed> {
+    fn read(&mut self, count: u64, _: Reading, mut take: impl FnMut(u64)) -> Result<(), Closed> {
         let mut receive = self.reader();
         (0..count).try_for_each(|_| receive().map(&mut take))
     }
 }
 
-impl Inputs for Merge<u64> {
+impl<R: Receiver> Inputs for R {
     fn reader(&mut self) -> impl FnMut() -> Result<u64, Closed> {
-        || Receiver::recv(self)
+        || self.recv()
     }
 
     #[inline]
-    fn read(&mut self, count: u64, max: usize, mut take: impl FnMut(u64)) -> Result<(), Closed> {
-        if max == 1 {
-            return (0..count).try_for_each(|_| Receiver::recv(self).map(&mut take));
-        }
-        let mut left = count as usize;
-        while left > 0 {
-            left -= Receiver::handle_batch(self, max.min(left), &mut take)?;
-        }
-        Ok(())
-    }
-}
-
-impl Inputs for crossbeam_channel::Receiver<u64> {
-    fn reader(&mut self) -> impl FnMut() -> Result<u64, Closed> {
-        || Receiver::recv(self)
+    fn read(&mut self, count: u64, reading: Reading, take: impl FnMut(u64)) -> Result<(), Closed> {
+        self.recv_exactly(count, reading, take)
     }
 }
 
@@ -121,7 +108,8 @@ impl Inputs for Vec<crossbeam_channel::Receiver<u64>> {
             select.recv(receiver);
         }
         move || {
-            let ready = select.select();
+            let ready = waiting::spin_briefly(|| select.try_select().ok());
+            let ready = ready.unwrap_or_else(|| select.select());
             let receiver = &receivers[ready.index()];
             ready.recv(receiver).map_err(|_| Closed)
         }

@@ -1,100 +1,174 @@
-//! Waiting for crates that leave it to their users, such as rings.
+//! How a peer's thread waits for a message, or for a free slot.
 //!
-//! With a core for each thread, spinning alone would be fastest. But up to nine threads can share
-//! two cores here, and a spinning thread would keep the other end from running. So a thread first
-//! spins for longer than an answer from another core takes, and then yields between its polls. It
-//! never sleeps, so the other end never pays for a wake-up. But a waiting thread keeps its core
-//! busy.
+//! No wait is the best one everywhere. With a core for each thread, spinning is fastest. With more threads than cores,
+//! a thread that spins keeps the other end from running. So [`Wait::fastest`] tries each [`Wait`] before the rounds, on
+//! the machine and in the scenario that are measured.
+//!
+//! A ring has no call that sleeps, so it polls until it has a result ([`spin_until`]). A channel polls for a while, and
+//! then uses its blocking call ([`Polling`]).
 
 use std::hint::spin_loop;
-use std::thread;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::{fmt, thread};
 
 use super::{Closed, Receiver, Sender};
+use crate::failure::Result;
+use crate::progress;
 
-/// Polls before the first yield, which take one or two microseconds.
-const SPINS: u32 = 128;
 /// Yields before a thread that can sleep does so.
 const YIELDS: u32 = 16;
 
+/// The index of the current wait in [`Wait::ALL`]. A process has one run at a time, so the ends need not carry it.
+static CURRENT: AtomicUsize = AtomicUsize::new(Wait::Own as usize);
+
+/// What a thread does after a poll that has found nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wait {
+    /// A channel uses its blocking calls, without a poll. A ring has none, and yields.
+    Own,
+    /// The thread yields at once.
+    Yield,
+    /// The thread polls for longer than an answer from another core takes, and then yields.
+    Spin,
+    /// The thread pauses between its polls, which leaves the cache lines to the other end, and then yields.
+    Pause,
+}
+
+impl Wait {
+    pub(crate) const ALL: &[Self] = &[Self::Own, Self::Yield, Self::Spin, Self::Pause];
+    /// The waits of an end that only polls.
+    pub(crate) const POLLING: &[Self] = &[Self::Yield, Self::Spin, Self::Pause];
+
+    /// Makes this the wait of the next run. Call it before that run spawns its threads.
+    pub(crate) fn set(self) {
+        // Relaxed: a spawn orders this store before the loads of the new thread.
+        CURRENT.store(self as usize, Relaxed);
+    }
+
+    #[inline]
+    fn current() -> Self {
+        Self::ALL[CURRENT.load(Relaxed) % Self::ALL.len()]
+    }
+
+    /// The polls before the first yield.
+    #[inline]
+    fn spins(self) -> u32 {
+        match self {
+            Self::Own | Self::Yield => 0,
+            Self::Spin => 128,
+            Self::Pause => 16,
+        }
+    }
+
+    /// Waits once, after so many earlier polls have failed.
+    #[cold]
+    fn idle(self, failed: u32) {
+        match self {
+            _ if failed >= self.spins() => thread::yield_now(),
+            Self::Pause => (0..32).for_each(|_| spin_loop()),
+            _ => spin_loop(),
+        }
+    }
+
+    /// Times `tries` runs with each of the waits, in turn, and returns the wait with the least median.
+    ///
+    /// It prints the medians behind `label`. A single wait needs no run.
+    pub(crate) fn fastest(
+        label: fmt::Arguments<'_>,
+        waits: &[Self],
+        tries: usize,
+        mut time: impl FnMut(Self) -> Result<f64>,
+    ) -> Result<Self> {
+        if let [only] = waits {
+            return Ok(*only);
+        }
+
+        let mut times = vec![Vec::new(); waits.len()];
+        for at in (0..tries).flat_map(|nth| gauge::in_turn(nth, waits.len())) {
+            times[at].push(time(waits[at])?);
+        }
+
+        let mut medians = Vec::from_iter(waits.iter().zip(times.into_iter().map(gauge::median)));
+        medians.sort_by(|(_, a), (_, b)| a.total_cmp(b));
+        let texts = medians.iter().map(|(wait, ns)| format!("{wait:?} {}", gauge::digits(*ns)));
+        progress::print_line(format_args!("{label}: {}", Vec::from_iter(texts).join(", ")));
+        Ok(*medians[0].0)
+    }
+}
+
 /// Polls until there is a result.
 #[inline]
-pub(super) fn spin_until<R>(
-    mut poll: impl FnMut() -> Option<Result<R, Closed>>,
-) -> Result<R, Closed> {
-    let mut spins = 0;
+pub(crate) fn spin_until<R>(mut poll: impl FnMut() -> Option<R>) -> R {
+    let mut failed = 0_u32;
     loop {
         if let Some(found) = poll() {
             return found;
         }
-        if spins < SPINS {
-            spins += 1;
-            spin_loop();
-        } else {
-            thread::yield_now();
-        }
+        Wait::current().idle(failed);
+        failed = failed.saturating_add(1);
     }
 }
 
-/// Polls for a while. Returns `None` if there was no result.
+/// Polls for as long as the current wait allows. After `None`, the caller blocks.
 #[inline]
-pub(super) fn spin_briefly<R>(mut poll: impl FnMut() -> Option<R>) -> Option<R> {
-    for spins in 0..SPINS + YIELDS {
+pub(crate) fn spin_briefly<R>(mut poll: impl FnMut() -> Option<R>) -> Option<R> {
+    let wait = Wait::current();
+    if wait == Wait::Own {
+        return None;
+    }
+    let mut failed = 0;
+    loop {
         if let Some(found) = poll() {
             return Some(found);
         }
-        if spins < SPINS {
-            spin_loop();
-        } else {
-            thread::yield_now();
+        if failed == wait.spins() + YIELDS {
+            return None;
         }
+        wait.idle(failed);
+        failed += 1;
     }
-    None
 }
 
-/// An end that polls for a while before it blocks, if `spins` is set.
+/// An end of a channel, which polls before it blocks unless the wait is [`Wait::Own`].
 ///
 /// Most channels put a waiting thread to sleep at once, which costs the other end a wake-up.
-/// Polling is many times faster if the answer comes soon, and slower if all cores are busy.
 #[derive(Clone)]
-pub(crate) struct Polling<E> {
-    pub(super) end: E,
-    pub(super) spins: bool,
+pub(crate) struct Polling<E>(pub(super) E);
+
+/// Lets both ends of a channel poll before they block.
+pub(super) fn polling<S, R>((sender, receiver): (S, R)) -> (Polling<S>, Polling<R>) {
+    (Polling(sender), Polling(receiver))
 }
 
 impl<T: Copy, S: Sender<T>> Sender<T> for Polling<S> {
     #[inline]
     fn send(&mut self, value: T) -> Result<(), Closed> {
-        if self.spins && spin_briefly(|| self.end.try_send(value).then_some(())).is_some() {
-            return Ok(());
+        match spin_briefly(|| self.0.try_send(value).then_some(())) {
+            Some(()) => Ok(()),
+            None => self.0.send(value),
         }
-        self.end.send(value)
     }
 
     #[inline]
     fn try_send(&mut self, value: T) -> bool {
-        self.end.try_send(value)
+        self.0.try_send(value)
     }
 }
 
 impl<T, R: Receiver<T>> Receiver<T> for Polling<R> {
     #[inline]
     fn recv(&mut self) -> Result<T, Closed> {
-        if self.spins
-            && let Some(value) = spin_briefly(|| self.end.try_recv())
-        {
-            return Ok(value);
-        }
-        self.end.recv()
+        spin_briefly(|| self.0.try_recv()).map_or_else(|| self.0.recv(), Ok)
     }
 
     #[inline]
     fn try_recv(&mut self) -> Option<T> {
-        self.end.try_recv()
+        self.0.try_recv()
     }
 
     #[inline]
     fn try_handle_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
-        self.end.try_handle_batch(max, take)
+        self.0.try_handle_batch(max, take)
     }
 }
 
@@ -112,5 +186,22 @@ impl<T, R: Receiver<T>> Receiver<T> for Polled<R> {
     #[inline]
     fn recv(&mut self) -> Result<T, Closed> {
         spin_until(|| self.0.try_recv().map(Ok))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_least_median_wins_over_one_lucky_run() {
+        let mut yields = [1.0, 9.0, 9.0].into_iter();
+        let mut spins = [5.0, 90.0, 5.0].into_iter();
+        let time = |wait| match wait {
+            Wait::Yield => Ok(yields.next().unwrap()),
+            Wait::Spin => Ok(spins.next().unwrap()),
+            _ => Ok(7.0),
+        };
+        assert_eq!(Wait::fastest(format_args!(""), Wait::ALL, 3, time).unwrap(), Wait::Spin);
     }
 }

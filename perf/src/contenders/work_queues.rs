@@ -4,8 +4,9 @@ use std::iter;
 
 use fanring::mpmc;
 
-use super::channels::{Crossbeam, Fanring, receiver};
+use super::channels::{Bounded, Crossbeam, Fanring, receiver};
 use super::mainspring::Mainspring;
+use super::waiting::Polling;
 use super::{Closed, GROUP_SIZE, Many, Receiver, SENDERS, Sender, WorkQueue, several};
 use crate::failure::{Failure, Result};
 use crate::load::Load;
@@ -28,7 +29,7 @@ impl Receiver for mainspring::SharedReceiver<u64> {
 
 impl WorkQueue for Crossbeam {
     fn work_queue(&self, load: &Load) -> Many<impl Sender, impl Receiver> {
-        let (sender, receiver) = crossbeam_channel::bounded(load.shared_capacity());
+        let (sender, receiver) = Self::mpsc(load);
         Ok((vec![sender; SENDERS], vec![receiver; GROUP_SIZE]))
     }
 }
@@ -36,8 +37,9 @@ impl WorkQueue for Crossbeam {
 impl WorkQueue for Fanring {
     fn work_queue(&self, load: &Load) -> Many<impl Sender, impl Receiver> {
         let (sender, receiver) = mpmc::channel(load.capacity);
-        let senders: Option<_> = iter::repeat_with(|| sender.try_clone()).take(SENDERS).collect();
-        Ok((senders.ok_or(Failure::Closed)?, vec![receiver; GROUP_SIZE]))
+        let senders: Option<_> =
+            iter::repeat_with(|| sender.try_clone().map(Polling)).take(SENDERS).collect();
+        Ok((senders.ok_or(Failure::Closed)?, vec![Polling(receiver); GROUP_SIZE]))
     }
 }
 
@@ -45,6 +47,11 @@ impl Sender for mpmc::Sender<u64> {
     #[inline]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
+    }
+
+    #[inline]
+    fn try_send(&mut self, value: u64) -> bool {
+        Self::try_send(self, value).is_ok()
     }
 }
 

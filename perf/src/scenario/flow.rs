@@ -6,8 +6,8 @@
 use std::iter;
 use std::ops::Range;
 
-use super::{BATCH_RECEIVED, Load, per};
-use crate::contenders::{Receiver, Sender};
+use super::{Load, per};
+use crate::contenders::{Reading, Receiver, Sender};
 use crate::failure::Result;
 use crate::message::{Expected, values};
 use crate::thread_group::ThreadGroup;
@@ -87,20 +87,12 @@ pub(super) fn spawn_receiver(
 /// Receives all expected messages, and checks their sum.
 pub(super) fn receive(
     receiver: &mut impl Receiver,
-    mut expected: Expected,
+    expected: Expected,
     batch: usize,
 ) -> Result<()> {
+    let reading = if batch == 1 { Reading::Singles } else { Reading::Batches };
     let mut sum = 0_u64;
-    if batch == 1 {
-        for _ in 0..expected.count {
-            sum = sum.wrapping_add(receiver.recv()?);
-        }
-    } else {
-        while expected.count > 0 {
-            let add = |message| sum = sum.wrapping_add(message);
-            expected.subtract(receiver.handle_batch(BATCH_RECEIVED, add)?)?;
-        }
-    }
+    receiver.recv_exactly(expected.count, reading, |message| sum = sum.wrapping_add(message))?;
     expected.check(sum)
 }
 

@@ -6,25 +6,18 @@
 //! ```
 
 use super::singles::{InTurn, on_one_thread};
-use super::{BATCH_RECEIVED, Load, flow, per, tasks, trips};
+use super::{Load, flow, per, tasks, trips};
 use crate::contenders::gateways::{Gateways, Stamped, TaskGateways, Way};
 use crate::contenders::singles::Inputs;
-use crate::contenders::{Receiver, Sender};
+use crate::contenders::{Reading, Receiver, Sender};
 use crate::failure::{Failure, Result};
 use crate::message::{Expected, values};
 use crate::task_group::RuntimeKind;
 use crate::thread_group::ThreadGroup;
 
 /// Messages of each gateway before the start: enough for each of its channels to get some.
-const WARM_UPS: u64 = 64;
+const WARM_UPS: u64 = 128;
 const TASKS: usize = 4;
-
-/// How many messages the reader asks for at once.
-#[derive(Clone, Copy)]
-pub(super) enum Reading {
-    Singles = 1,
-    Batches = BATCH_RECEIVED as isize,
-}
 
 /// With one gateway, two channels and plain messages, this is the README's program.
 pub(super) fn gateways<C: Gateways>(
@@ -52,11 +45,11 @@ pub(super) fn gateways<C: Gateways>(
         })?;
     }
     threads.spawn("receiver", move |barrier| {
-        inputs.read(WARM_UPS * gateways as u64, 1, drop)?;
+        inputs.read(WARM_UPS * gateways as u64, Reading::Singles, drop)?;
         barrier.measure(|| {
             let mut sum = 0_u64;
             let add = |message| sum = sum.wrapping_add(message);
-            inputs.read(expected.count, reading as usize, add)?;
+            inputs.read(expected.count, reading, add)?;
             expected.check(sum).map(|()| None)
         })
     })?;

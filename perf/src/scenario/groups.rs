@@ -6,9 +6,10 @@
 //!      └▶ R                  └▶ C ─┘
 //! ```
 
-use super::{BATCH_RECEIVED, Load, flow, per};
+use super::{Load, flow, per};
 use crate::contenders::{
-    Broadcast, Choice, Choose, Diamond, GROUP_SIZE, Receiver, SENDERS, Sender, WorkQueue,
+    BATCH_RECEIVED, Broadcast, Choice, Choose, Diamond, GROUP_SIZE, Reading, Receiver, SENDERS,
+    Sender, WorkQueue,
 };
 use crate::failure::Result;
 use crate::message::{Expected, values};
@@ -18,13 +19,13 @@ use crate::thread_group::ThreadGroup;
 #[derive(Clone, Copy)]
 pub(super) enum Access {
     ByValue,
-    /// In its slot, if the contender supports it. The disruptor does so only in batches.
-    ByRef,
+    /// In its slot, if the contender supports it.
+    ByRef(Reading),
 }
 
 /// Each receiver gets each message.
 pub(super) fn broadcast<C: Broadcast>(load: &Load, access: Access) -> Result<f64> {
-    let (contender, batch) = (C::open(load)?, load.batch);
+    let contender = C::open(load)?;
     let (sender, receivers) = contender.broadcast(load)?;
     let values = values(0, load.messages_each(1));
     let expected = Expected::of([values.clone()]);
@@ -33,9 +34,9 @@ pub(super) fn broadcast<C: Broadcast>(load: &Load, access: Access) -> Result<f64
     for mut receiver in receivers {
         match access {
             Access::ByValue => flow::spawn_receiver(&mut threads, receiver, 1, expected, load)?,
-            Access::ByRef => threads.spawn("reader", move |barrier| {
+            Access::ByRef(reading) => threads.spawn("reader", move |barrier| {
                 receiver.recv()?;
-                barrier.measure(|| read(&mut receiver, expected, batch))
+                barrier.measure(|| read(&mut receiver, expected, reading))
             })?,
         }
     }
@@ -43,9 +44,9 @@ pub(super) fn broadcast<C: Broadcast>(load: &Load, access: Access) -> Result<f64
 }
 
 /// Receives all expected messages by reference, and checks their sum.
-fn read(receiver: &mut impl Receiver, mut expected: Expected, batch: usize) -> Result<()> {
+fn read<R: Receiver>(receiver: &mut R, mut expected: Expected, reading: Reading) -> Result<()> {
     let mut sum = 0_u64;
-    if batch == 1 {
+    if reading == Reading::Singles && !R::READS_BATCHES {
         for _ in 0..expected.count {
             sum = sum.wrapping_add(receiver.recv_by_ref(|message| *message)?);
         }
@@ -58,7 +59,7 @@ fn read(receiver: &mut impl Receiver, mut expected: Expected, batch: usize) -> R
     expected.check(sum)
 }
 
-/// The third receiver gets a message only after the other two have handled it. They read batches in place.
+/// The third receiver gets a message only after the other two have handled it. They read any batches in place.
 ///
 /// A receiver has handled a message when it asks for the next one. So the last receiver could not
 /// get the warm-up message before the start, and all receive it as part of the run.
@@ -76,7 +77,7 @@ pub(super) fn diamond<C: Diamond>(load: &Load) -> Result<f64> {
             barrier.measure(|| {
                 match batch {
                     1 => flow::receive(&mut receiver, expected, batch)?,
-                    _ => read(&mut receiver, expected, batch)?,
+                    _ => read(&mut receiver, expected, Reading::Batches)?,
                 }
                 // This finishes the last message. A drop would lose it for the receiver behind.
                 receiver.try_recv();
@@ -142,10 +143,14 @@ pub(super) fn work_queue<C: WorkQueue>(load: &Load) -> Result<f64> {
 }
 
 /// Receives until the channel closes.
-fn receive(receiver: &mut impl Receiver) -> Expected {
+fn receive<R: Receiver>(receiver: &mut R) -> Expected {
     let mut received = Expected::default();
-    while let Ok(message) = receiver.recv() {
-        received.add(message);
+    if R::READS_BATCHES {
+        while receiver.handle_batch(BATCH_RECEIVED, |message| received.add(message)).is_ok() {}
+    } else {
+        while let Ok(message) = receiver.recv() {
+            received.add(message);
+        }
     }
     received
 }

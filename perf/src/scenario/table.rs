@@ -7,7 +7,6 @@ use super::actors::{callers, chat, merge_tasks, select, short_actors, workers};
 #[cfg(target_os = "linux")]
 use super::bystander::bystander;
 use super::disturbed::{beside_clock, churn, visits};
-use super::gateways::Reading::{Batches, Singles};
 use super::gateways::{gateway_tasks, gateways, stamped, stamped_crowd, stamped_trip};
 use super::groups::Access::{ByRef, ByValue};
 use super::groups::{broadcast, chosen, diamond, work_queue};
@@ -23,9 +22,10 @@ use super::tasks::{ask, funnels, request_reply, shared_tasks, task_stream};
 use super::trips::ping_pong;
 use super::under_load::under_load;
 use super::wakeups::{busy_receiver, idle_wakeup, ping_pong_parked};
-use super::{Runs, Scenario};
+use super::{Calls, Runs, Scenario};
 use crate::contenders::Choice::{ByKey, ByTurn};
 use crate::contenders::Clones::{Lanes, Shared};
+use crate::contenders::Reading::{Batches, Singles};
 use crate::contenders::gateways::Way;
 use crate::contenders::{ContenderId, types};
 use crate::task_group::RuntimeKind::{OneThread, TwoWorkers};
@@ -43,7 +43,7 @@ macro_rules! runs {
 macro_rules! latency {
     ($name:literal, $quantile:literal, $rate:literal) => {
         threads($name, (30_000.0 * $rate) as u64, "that quantile of the latency, at so many million messages a second",
-            runs!(under_load($quantile, $rate): Crossbeam Rtrb Disruptor Crossfire CrossfireSpin Rapidfire))
+            runs!(under_load($quantile, $rate): Crossbeam Rtrb Disruptor Crossfire Rapidfire))
     };
 }
 
@@ -51,47 +51,55 @@ macro_rules! latency {
 pub(crate) static ALL: &[Scenario] = &[
     // Streams between threads.
     threads("one-to-one", 2_000_000, "one sender, one receiver",
-        runs!(pairs(1): Crossbeam Rtrb Disruptor Crossfire CrossfireSpin Rapidfire)),
+        runs!(pairs(1): Crossbeam Rtrb RtrbChunks Disruptor Crossfire Rapidfire)),
     batches("one-to-one-batches", 2_000_000, "in batches of 32",
-        runs!(pairs(1): Crossbeam Rtrb Disruptor Crossfire CrossfireSpin Rapidfire)),
+        runs!(pairs(1): Crossbeam Rtrb Disruptor Crossfire Rapidfire)),
     threads("four-to-one", 2_000_000, "four senders, one receiver",
-        runs!(many_to_one(4, Lanes): Crossbeam Rapidfire Fanring)),
+        runs!(many_to_one(4, Lanes): Crossbeam Crossfire Rapidfire Fanring)),
     batches("four-to-one-batches", 2_000_000, "in batches of 32", runs!(many_to_one(4, Lanes): Crossbeam)),
     threads("four-shared-to-one", 1_000_000, "four threads share a `SharedSender`",
         runs!(many_to_one(4, Shared): Crossbeam Crossfire)),
     threads("work-queue", 1_000_000, "four senders; four threads share a `SharedReceiver`",
         runs!(work_queue(): Crossbeam Fanring)),
     threads("four-pairs", 2_000_000, "four senders, each with its own receiver",
-        runs!(pairs(4): Crossbeam Disruptor Crossfire CrossfireSpin Rapidfire)),
+        runs!(pairs(4): Crossbeam Disruptor Crossfire Rapidfire)),
     batches("four-pairs-batches", 2_000_000, "in batches of 32",
-        runs!(pairs(4): Disruptor Crossfire CrossfireSpin Rapidfire)),
+        runs!(pairs(4): Disruptor Crossfire Rapidfire)),
     threads("random", 2_000_000, "four outboxes to four receivers at random", runs!(random(): Crossbeam)),
     threads("total-order", 1_000_000, "four senders, one receiver, one order without gaps",
         runs!(total_order(1): ReceiverSequencer ClockedDispatch)),
     threads("total-order-4", 1_000_000, "four senders, four receivers, one order without gaps",
         runs!(total_order(4): MutexRtrb SequencerRtrb)),
     threads("broadcast", 1_000_000, "one sender, four members; crossbeam sends four times",
-        runs!(broadcast(ByValue): Crossbeam Disruptor)),
-    threads("broadcast-by-ref", 1_000_000, "the members read in place", runs!(broadcast(ByRef): Disruptor)),
-    threads("merge", 2_000_000, "four channels as one stream; crossbeam has one channel",
-        runs!(gateways(4, 4, Way::Plain, Singles): Crossbeam)),
-    threads("diamond", 1_000_000, "two stages, and a third one behind both", runs!(diamond(): Disruptor)),
-    batches("diamond-batches", 1_000_000, "in batches of 32", runs!(diamond(): Disruptor)),
+        runs!(broadcast(ByValue): Crossbeam Disruptor PhotonRing)),
+    threads("broadcast-by-ref", 1_000_000, "the members read single messages in place",
+        runs!(broadcast(ByRef(Singles)): Disruptor PhotonRing)),
+    threads("broadcast-in-place", 1_000_000, "the members read batches in place",
+        runs!(broadcast(ByRef(Batches)): Disruptor PhotonRing)),
+    threads("merge", 1_000_000, "four threads send into a merge; a peer has one channel",
+        runs!(gateways(4, 4, Way::Plain, Singles): Crossbeam Crossfire Disruptor)),
+    threads("merge-lanes", 200_000, "one thread sends by 100 lanes in turn",
+        runs!(gateways(1, 100, Way::Lanes, Singles): Crossbeam Crossfire Disruptor)),
+    threads("merge-broadcasts", 400_000, "one thread sends by two broadcasters in turn",
+        runs!(gateways(1, 2, Way::Broadcasts, Singles): Crossbeam Crossfire Disruptor)),
+    threads("diamond", 1_000_000, "two stages, and a third one behind both",
+        runs!(diamond(): Disruptor PhotonRing)),
+    batches("diamond-batches", 1_000_000, "in batches of 32", runs!(diamond(): Disruptor PhotonRing)),
     threads("keyed", 1_000_000, "to one of four members by key",
-        runs!(chosen(ByKey): Crossbeam Crossfire CrossfireSpin Rapidfire)),
+        runs!(chosen(ByKey): Crossbeam Rtrb RtrbChunks Crossfire Rapidfire)),
     threads("by-turn", 1_000_000, "to one of four members in turn",
-        runs!(chosen(ByTurn): Crossfire CrossfireSpin Rapidfire)),
+        runs!(chosen(ByTurn): Rtrb RtrbChunks Crossfire Rapidfire)),
     threads("log-pipeline", 500_000, "four readers, three workers, one writer in order",
-        runs!(log_pipeline(): Crossbeam Crossfire CrossfireSpin Rapidfire)),
+        runs!(log_pipeline(): Crossbeam Rtrb Crossfire Rapidfire)),
     threads("publishes-read", 500_000, "a state for which a reader waits", runs!(publishes(1): TokioWatch)),
 
     // Polls, and single messages on one thread.
     alone("same-thread", 2_000_000, "one thread sends and receives in turn",
-        runs!(same_thread(): Crossbeam Crossfire CrossfireSpin Rapidfire)),
+        runs!(same_thread(): Crossbeam Crossfire Rapidfire)),
     alone("empty-poll", 2_000_000, "a `try_recv` that finds nothing", runs!(empty_poll(): Crossbeam)),
-    threads("polled-stream", 2_000_000, "a stream by `try_send` and `try_recv`",
+    polled("polled-stream", 2_000_000, "a stream by `try_send` and `try_recv`",
         runs!(polled_stream(): Crossbeam Rtrb Crossfire)),
-    threads("polled-trip", 125_000, "a round trip by `try_recv`", runs!(polled_trip(): Crossbeam)),
+    polled("polled-trip", 125_000, "a round trip by `try_recv`", runs!(polled_trip(): Crossbeam)),
     alone("channels-10", 600_000, "one thread visits so many channels of 16 slots in turn",
         runs!(channels(10): Crossbeam)),
     alone("channels-10000", 600_000, "one thread visits so many channels of 16 slots in turn",
@@ -101,20 +109,24 @@ pub(crate) static ALL: &[Scenario] = &[
     alone("progress", 400_000, "the receiver publishes its progress; the peer stores it in an atomic",
         runs!(progress(): Crossbeam)),
     alone("events", 400_000, "`try_recv_event`; the peer has no clock", runs!(events(): Crossbeam)),
-    alone("merge-2", 200_000, "one thread sends to each input of a merge in turn", runs!(merge_of(2): Select)),
-    alone("merge-32", 100_000, "one thread sends to each input of a merge in turn", runs!(merge_of(32): Select)),
+    alone("merge-2", 200_000, "one thread sends to each input of a merge in turn",
+        runs!(merge_of(2): Select Crossfire Disruptor)),
+    alone("merge-32", 100_000, "one thread sends to each input of a merge in turn",
+        runs!(merge_of(32): Select Crossfire Disruptor)),
     alone("polled-broadcast", 200_000, "one thread broadcasts, and polls three members",
-        runs!(polled_broadcast(3): TokioBroadcast)),
+        runs!(polled_broadcast(3): TokioBroadcast PhotonRing)),
     alone("group-visit", 2_000, "a skipping member joins 100 others for one message",
-        runs!(group_visit(100): TokioBroadcast)),
-    alone("polled-stages", 100_000, "one thread polls three stages; the peer chains three channels",
-        runs!(polled_stages(3): Crossbeam)),
-    threads("stage-trip", 40_000, "a round trip through a stage on another thread", runs!(stage_trip(): Crossbeam)),
+        runs!(group_visit(100): TokioBroadcast PhotonRing)),
+    alone("polled-stages", 100_000, "one thread polls three stages; crossbeam chains three channels",
+        runs!(polled_stages(3): Crossbeam PhotonRing)),
+    polled("stage-trip", 40_000, "a round trip through a stage on another thread",
+        runs!(stage_trip(): Crossbeam PhotonRing)),
 
     // Senders into a merge, and senders that wait for their sequence numbers.
     threads("hello", 200_000, "the README's program as a stream, by `send`; a `Select` has no order",
-        runs!(gateways(1, 2, Way::Plain, Singles): Select OneEnum)),
-    threads("hello-batches", 200_000, "read in batches", runs!(gateways(1, 2, Way::Plain, Batches): Select)),
+        runs!(gateways(1, 2, Way::Plain, Singles): Select OneEnum Crossfire Disruptor)),
+    threads("hello-batches", 200_000, "read in batches",
+        runs!(gateways(1, 2, Way::Plain, Batches): Select Disruptor)),
     threads("hello-watched", 200_000, "with a progress for each input, as in a journal",
         runs!(gateways(1, 2, Way::Watched, Singles): Select)),
     threads("hello-stamped", 200_000, "by `send_stamped`", runs!(gateways(1, 2, Way::Own, Singles): Select)),
@@ -125,7 +137,7 @@ pub(crate) static ALL: &[Scenario] = &[
     threads("gateways-shared", 200_000, "two threads stamp by `SharedSender`s",
         runs!(gateways(2, 2, Way::Shared, Singles): MutexCrossbeam)),
     threads("gateways-4", 200_000, "four threads stamp into one merge",
-        runs!(gateways(4, 4, Way::Own, Singles): Select)),
+        runs!(gateways(4, 4, Way::Own, Singles): Select Disruptor)),
     threads("stamped", 200_000, "`send_stamped` to another thread; the peer has its ring for several senders",
         runs!(stamped(): Disruptor)),
     threads("stamped-trip", 40_000, "a stamped request and its answer", runs!(stamped_trip(): Plain)),
@@ -133,10 +145,10 @@ pub(crate) static ALL: &[Scenario] = &[
 
     // Latencies.
     threads("ping-pong", 125_000, "a round trip, both threads awake",
-        runs!(ping_pong(): Thread Crossbeam Rtrb Disruptor Crossfire CrossfireSpin Rapidfire)),
-    threads("ping-pong-parked", 500, "one way to a parked receiver",
+        runs!(ping_pong(): Thread Crossbeam Rtrb Disruptor Crossfire Rapidfire)),
+    sleeping("ping-pong-parked", 500, "one way to a parked receiver",
         runs!(ping_pong_parked(): Crossbeam Crossfire Rapidfire)),
-    threads("idle-wakeup", 60, "one way to a receiver that has slept for 5 ms",
+    sleeping("idle-wakeup", 60, "one way to a receiver that has slept for 5 ms",
         runs!(idle_wakeup(): Crossbeam Crossfire Rapidfire)),
     threads("busy-receiver", 300, "until the clock covers a message; the receiver works for 500 µs",
         runs!(busy_receiver(): Thread)),
@@ -151,54 +163,54 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(bystander():)),
     threads("beside-clock", 2_000_000, "a stream, while a thread waits for the clock", runs!(beside_clock(): Alone)),
     threads("churn", 2_000_000, "`new_lane`, send and drop a `Sender`, beside a stream",
-        runs!(churn(Lanes): Crossbeam Crossfire CrossfireSpin Rapidfire)),
+        runs!(churn(Lanes): Crossbeam Crossfire Rapidfire)),
     threads("churn-shared", 2_000_000, "clone, send and drop a `SharedSender`, beside a stream",
-        runs!(churn(Shared): Crossbeam Crossfire CrossfireSpin Rapidfire)),
+        runs!(churn(Shared): Crossbeam Crossfire Rapidfire)),
     alone("visits", 64_000, "`new_lane`, send and drop a `Sender`", runs!(visits(): Crossbeam)),
 
     // Tasks on two workers of tokio, or on one thread.
-    threads("async-one-to-one", 1_000_000, "one task sends to another, on two workers of tokio",
+    sleeping("async-one-to-one", 1_000_000, "one task sends to another, on two workers of tokio",
         runs!(task_stream(1, TwoWorkers): Flume Crossfire Rapidfire)),
-    threads("async-four-to-one", 1_000_000, "four tasks send to one",
+    sleeping("async-four-to-one", 1_000_000, "four tasks send to one",
         runs!(task_stream(4, TwoWorkers): Crossfire Rapidfire)),
-    threads("async-request-reply", 50_000, "a request, whose answer comes by a second channel",
+    sleeping("async-request-reply", 50_000, "a request, whose answer comes by a second channel",
         runs!(request_reply(TwoWorkers): TokioMpsc Crossfire Rapidfire)),
-    threads("async-ask", 50_000, "a request that carries its reply; the peer's is a oneshot",
+    sleeping("async-ask", 50_000, "a request that carries its reply; the peer's is a oneshot",
         runs!(ask(TwoWorkers): TokioMpsc Crossfire Rapidfire)),
     alone("local-one-to-one", 1_000_000, "one task sends to another, on one thread",
         runs!(task_stream(1, OneThread): Flume Crossfire Rapidfire)),
     alone("local-ask", 125_000, "a request that carries its reply, on one thread",
         runs!(ask(OneThread): Crossfire Rapidfire)),
-    threads("funnels", 500_000, "50 tasks receive from ten tasks each, with 16 slots for each sender",
+    sleeping("funnels", 500_000, "50 tasks receive from ten tasks each, with 16 slots for each sender",
         runs!(funnels(Lanes): TokioMpsc Tachyonix)),
-    threads("funnels-shared", 500_000, "the ten tasks share a `SharedSender`, and its 16 slots",
+    sleeping("funnels-shared", 500_000, "the ten tasks share a `SharedSender`, and its 16 slots",
         runs!(funnels(Shared): TokioMpsc Kanal)),
-    threads("shared-tasks-16", 200_000, "100 tasks share a `SharedSender` with so many slots",
+    sleeping("shared-tasks-16", 200_000, "100 tasks share a `SharedSender` with so many slots",
         runs!(shared_tasks(16): TokioMpsc)),
-    threads("shared-tasks-64", 200_000, "100 tasks share a `SharedSender` with so many slots",
+    sleeping("shared-tasks-64", 200_000, "100 tasks share a `SharedSender` with so many slots",
         runs!(shared_tasks(64): TokioMpsc)),
-    threads("mesh", 300_000, "a token hops between 13 tasks, in 20 graphs", runs!(mesh(Lanes): TokioMpsc Tachyonix)),
-    threads("mesh-shared", 300_000, "with a `SharedSender` to each task", runs!(mesh(Shared): TokioMpsc)),
-    threads("select", 100_000, "20 tasks each ask an actor with a `select!` of two channels and a timer",
+    sleeping("mesh", 300_000, "a token hops between 13 tasks, in 20 graphs", runs!(mesh(Lanes): TokioMpsc Tachyonix)),
+    sleeping("mesh-shared", 300_000, "with a `SharedSender` to each task", runs!(mesh(Shared): TokioMpsc)),
+    sleeping("select", 100_000, "20 tasks each ask an actor with a `select!` of two channels and a timer",
         runs!(select(): TokioMpsc)),
-    threads("ask", 100_000, "100 tasks ask one actor through a `SharedSender`; the peer's reply is a oneshot",
+    sleeping("ask", 100_000, "100 tasks ask one actor through a `SharedSender`; the peer's reply is a oneshot",
         runs!(callers(): TokioMpsc)),
-    threads("short-actors", 20_000, "spawn a task with a mailbox, ask it once, and stop it",
+    sleeping("short-actors", 20_000, "spawn a task with a mailbox, ask it once, and stop it",
         runs!(short_actors(): TokioMpsc)),
-    threads("merge-tasks", 100_000, "20 tasks each ask an actor that reads two channels",
+    sleeping("merge-tasks", 100_000, "20 tasks each ask an actor that reads two channels",
         runs!(merge_tasks(): TokioMpsc)),
-    threads("gateway-tasks", 200_000, "four tasks stamp into one merge; the peer has a `select!`",
+    sleeping("gateway-tasks", 200_000, "four tasks stamp into one merge; the peer has a `select!`",
         runs!(gateway_tasks(Way::Own): TokioMpsc)),
-    threads("gateway-tasks-shared", 200_000, "with `SharedSender`s", runs!(gateway_tasks(Way::Shared): TokioMpsc)),
-    threads("chat", 40_000, "in each of 20 rooms, eight tasks take turns to broadcast a line",
+    sleeping("gateway-tasks-shared", 200_000, "with `SharedSender`s", runs!(gateway_tasks(Way::Shared): TokioMpsc)),
+    sleeping("chat", 40_000, "in each of 20 rooms, eight tasks take turns to broadcast a line",
         runs!(chat(): TokioBroadcast)),
-    threads("workers", 100_000, "20 tasks each give one job at a time to four tasks that share a receiver",
+    sleeping("workers", 100_000, "20 tasks each give one job at a time to four tasks that share a receiver",
         runs!(workers(): AsyncChannel)),
 ];
 
 /// A scenario with several threads, which send one by one.
 const fn threads(name: &'static str, messages: u64, about: &'static str, runs: Runs) -> Scenario {
-    Scenario { name, about, has_threads: true, messages, batch: 1, runs }
+    Scenario { name, about, has_threads: true, messages, batch: 1, calls: Calls::Blocking, runs }
 }
 
 /// A scenario with several threads, which send batches.
@@ -206,7 +218,17 @@ const fn batches(name: &'static str, messages: u64, about: &'static str, runs: R
     Scenario { batch: 32, ..threads(name, messages, about, runs) }
 }
 
+/// A scenario with several threads, which use only the calls that do not block.
+const fn polled(name: &'static str, messages: u64, about: &'static str, runs: Runs) -> Scenario {
+    Scenario { calls: Calls::Polled, ..threads(name, messages, about, runs) }
+}
+
+/// A scenario with several threads, in which no contender may spin: it has tasks, or measures a wake-up.
+const fn sleeping(name: &'static str, messages: u64, about: &'static str, runs: Runs) -> Scenario {
+    Scenario { calls: Calls::Own, ..threads(name, messages, about, runs) }
+}
+
 /// A scenario on one thread.
 const fn alone(name: &'static str, messages: u64, about: &'static str, runs: Runs) -> Scenario {
-    Scenario { has_threads: false, ..threads(name, messages, about, runs) }
+    Scenario { has_threads: false, ..sleeping(name, messages, about, runs) }
 }

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use super::trips::{self, Times};
 use super::{Load, flow};
-use crate::contenders::{Pair, Receiver, Sender};
+use crate::contenders::{Pair, Reading, Receiver, Sender};
 use crate::failure::{Failure, Result};
 use crate::message::{Expected, values};
 use crate::thread_group::ThreadGroup;
@@ -110,9 +110,8 @@ fn receive(
     let mut sum = 0_u64;
     let stride = (SAMPLE_NS / schedule.interval_ns).ceil() as u64;
     for part in flow::batches(positions, stride as usize) {
-        for _ in part.clone() {
-            sum = sum.wrapping_add(receiver.recv()?);
-        }
+        let add = |message| sum = sum.wrapping_add(message);
+        receiver.recv_exactly(part.end - part.start, Reading::Singles, add)?;
         let latency = Instant::now().saturating_duration_since(schedule.due(part.end - 1));
         latencies.record(latency);
     }
