@@ -18,9 +18,12 @@ impl Broadcast for Crossbeam {
 struct ToEach<S>(Vec<S>);
 
 impl<S: Sender> Sender for ToEach<S> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
-        self.0.iter_mut().try_for_each(|to| to.send(value))
+        for to in &mut self.0 {
+            to.send(value)?;
+        }
+        Ok(())
     }
 }
 

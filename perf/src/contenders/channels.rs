@@ -66,7 +66,7 @@ impl<B: Bounded> Routers for B {
 }
 
 impl<S: Sender> Router for Vec<S> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, target: usize, value: u64) -> Result<(), Closed> {
         self[target].send(value)
     }
@@ -88,12 +88,12 @@ struct Chooser<S> {
 }
 
 impl<S: Sender> Sender for Chooser<S> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
-        let first = self.next;
         if let Choice::ByKey = self.choice {
             return self.to[hash(value) % GROUP_SIZE].send(value);
         }
+        let first = self.next;
         for at in (first..first + GROUP_SIZE).map(|turn| turn % GROUP_SIZE) {
             if self.to[at].try_send(value) {
                 self.next = at + 1;
@@ -106,7 +106,7 @@ impl<S: Sender> Sender for Chooser<S> {
 }
 
 /// A hash that costs one multiplication. The high bits of the product are the better ones.
-#[inline]
+#[inline(always)]
 pub(super) fn hash(key: u64) -> usize {
     (key.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as usize
 }
@@ -115,12 +115,12 @@ pub(super) fn hash(key: u64) -> usize {
 macro_rules! sender {
     ($end:ty, $send:expr, $try_send:expr) => {
         impl<T: Message> Sender<T> for $end {
-            #[inline]
+            #[inline(always)]
             fn send(&mut self, value: T) -> Result<(), Closed> {
                 $send(&*self, value).map_err(|_| Closed)
             }
 
-            #[inline]
+            #[inline(always)]
             fn try_send(&mut self, value: T) -> bool {
                 $try_send(&*self, value).is_ok()
             }
@@ -132,12 +132,12 @@ macro_rules! sender {
 macro_rules! receiver {
     ($end:ty, $recv:expr, $try_recv:expr) => {
         impl<T: Message + Copy> Receiver<T> for $end {
-            #[inline]
+            #[inline(always)]
             fn recv(&mut self) -> Result<T, Closed> {
                 $recv(self).map_err(|_| Closed)
             }
 
-            #[inline]
+            #[inline(always)]
             fn try_recv(&mut self) -> Option<T> {
                 $try_recv(self).ok()
             }
@@ -209,17 +209,17 @@ pub(crate) struct RapidfireRx<T> {
 }
 
 impl<T: Message> Receiver<T> for RapidfireRx<T> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<T, Closed> {
         block_on(self.from.recv()).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<T> {
         self.from.try_recv().ok()
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_handle_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
         // On an empty channel, the future would register a waker. Dropping it loses no message.
         if !self.from.is_empty() {
@@ -254,12 +254,12 @@ impl<T> Clone for FanringTx<T> {
 }
 
 impl<T: Message> Sender<T> for FanringTx<T> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: T) -> Result<(), Closed> {
         self.0.as_mut().ok_or(Closed)?.send(value).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_send(&mut self, value: T) -> bool {
         self.0.as_mut().is_some_and(|sender| sender.try_send(value).is_ok())
     }

@@ -93,13 +93,13 @@ impl Diamond for Disruptor {
 }
 
 impl<P: Producer<u64> + Send + 'static> Sender for Publisher<P> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         waiting::spin_until(|| self.0.try_publish(|slot| *slot = value).ok().map(|_| Ok(())))
     }
 
     /// Every claimed slot has to be filled, so `values` must know its exact length.
-    #[inline]
+    #[inline(always)]
     fn send_batch(&mut self, mut values: impl Iterator<Item = u64>) -> Result<(), Closed> {
         let (count, exactly) = values.size_hint();
         debug_assert_eq!(Some(count), exactly);
@@ -115,13 +115,13 @@ impl<P: Producer<u64> + Send + 'static> Sender for Publisher<P> {
 impl Receiver for Poller {
     const READS_BATCHES: bool = true;
 
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         let mut received = 0;
         self.handle_batch(1, |value| received = value).map(|_| received)
     }
 
-    #[inline]
+    #[inline(always)]
     fn handle_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
         waiting::spin_until(|| match self {
             Self::Multi(poller) => read(poller.take(max as u64), &mut take),
@@ -131,7 +131,7 @@ impl Receiver for Poller {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn read<B>(
     polled: Result<EventGuard<'_, u64, B>, Polling>,
     take: &mut impl FnMut(u64),

@@ -1,4 +1,7 @@
 //! The ends of a channel between threads: the calls that a scenario measures.
+//!
+//! The adapters of all contenders are `#[inline(always)]`. A user calls the crate directly, and a call of an adapter
+//! would cost as much as a ring's send.
 
 use std::thread;
 
@@ -33,13 +36,13 @@ pub(crate) trait Sender<T = u64>: Send + 'static {
     fn send(&mut self, value: T) -> Result<(), Closed>;
 
     /// Sends without blocking. False if the channel is full or closed, or has no such call.
-    #[inline]
+    #[inline(always)]
     fn try_send(&mut self, _value: T) -> bool {
         false
     }
 
     /// Sends several messages with the contender's batch operation, or one by one if it has none.
-    #[inline]
+    #[inline(always)]
     fn send_batch(&mut self, mut values: impl Iterator<Item = T>) -> Result<(), Closed> {
         values.try_for_each(|value| self.send(value))
     }
@@ -58,26 +61,26 @@ pub(crate) trait Receiver<T = u64>: Send + 'static {
     fn recv(&mut self) -> Result<T, Closed>;
 
     /// Receives without blocking. `None` if the channel is empty or closed, or has no such call.
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<T> {
         None
     }
 
     /// Receives up to `max` messages without blocking. Returns their number.
-    #[inline]
+    #[inline(always)]
     fn try_handle_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
         std::iter::from_fn(|| self.try_recv()).take(max).map(take).count()
     }
 
     /// Waits for a message, and receives up to `max`. Returns their number.
-    #[inline]
+    #[inline(always)]
     fn handle_batch(&mut self, max: usize, mut take: impl FnMut(T)) -> Result<usize, Closed> {
         take(self.recv()?);
         Ok(1 + self.try_handle_batch(max - 1, take))
     }
 
     /// Receives `count` messages.
-    #[inline]
+    #[inline(always)]
     fn recv_exactly(
         &mut self,
         count: u64,
@@ -85,7 +88,10 @@ pub(crate) trait Receiver<T = u64>: Send + 'static {
         mut take: impl FnMut(T),
     ) -> Result<(), Closed> {
         if reading == Reading::Singles && !Self::READS_BATCHES {
-            return (0..count).try_for_each(|_| self.recv().map(&mut take));
+            for _ in 0..count {
+                take(self.recv()?);
+            }
+            return Ok(());
         }
         let mut left = count as usize;
         while left > 0 {
@@ -95,13 +101,13 @@ pub(crate) trait Receiver<T = u64>: Send + 'static {
     }
 
     /// Receives a message by reference, without a copy if the contender supports it.
-    #[inline]
+    #[inline(always)]
     fn recv_by_ref<R>(&mut self, read: impl FnOnce(&T) -> R) -> Result<R, Closed> {
         self.recv().map(|value| read(&value))
     }
 
     /// Receives several messages by reference, without copies if the contender supports it.
-    #[inline]
+    #[inline(always)]
     fn handle_batch_by_ref(
         &mut self,
         max: usize,
@@ -111,7 +117,7 @@ pub(crate) trait Receiver<T = u64>: Send + 'static {
     }
 
     /// Receives a message without blocking, with the operation that also reports other events, if there is one.
-    #[inline]
+    #[inline(always)]
     fn try_recv_event(&mut self) -> Option<T> {
         self.try_recv()
     }

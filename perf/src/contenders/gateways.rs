@@ -108,7 +108,7 @@ fn to_each_channel(senders: Vec<Gateway>, gateways: usize) -> Vec<Vec<Gateway>> 
 }
 
 impl Sender for Gateway {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         let seq = match self {
             Self::Plain(sender) => return Sender::send(sender, value),
@@ -280,7 +280,7 @@ impl Gateways for OneEnum {
 }
 
 impl Sender for Requester {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         let request = if self.cancels { Request::Cancel(value) } else { Request::Order(value) };
         self.to.send(request)

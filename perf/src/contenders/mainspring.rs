@@ -163,36 +163,36 @@ impl State for Mainspring {
 }
 
 impl Sender for mainspring::SharedSender<u64> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
     }
 }
 
 impl Sender for mainspring::Sender<u64> {
-    #[inline]
+    #[inline(always)]
     fn try_send(&mut self, value: u64) -> bool {
         Self::try_send(self, value).is_ok()
     }
 
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn send_batch(&mut self, values: impl Iterator<Item = u64>) -> Result<(), Closed> {
         Self::send_batch(self, values).map(drop).map_err(|_| Closed)
     }
 }
 
 impl Sender for Broadcaster<u64> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn send_batch(&mut self, values: impl Iterator<Item = u64>) -> Result<(), Closed> {
         Self::send_batch(self, values).map(drop).map_err(|_| Closed)
     }
@@ -205,7 +205,7 @@ struct Routed {
 }
 
 impl Router for Routed {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, target: usize, value: u64) -> Result<(), Closed> {
         self.outbox.send(self.targets[target], value).map_err(|_| Closed)
     }
@@ -219,7 +219,7 @@ struct Chooser {
 }
 
 impl Sender for Chooser {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         let sent = match self.choice {
             Choice::ByKey => self.outbox.send_keyed(self.to, &value, value),
@@ -230,27 +230,27 @@ impl Sender for Chooser {
 }
 
 impl Receiver for mainspring::Receiver<u64> {
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<u64> {
         Self::try_recv(self).ok().map(|(_, value)| value)
     }
 
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         Self::recv(self).map(|(_, value)| value).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn handle_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
         Self::handle_batch(self, max, |_, value| take(value)).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn recv_by_ref<R>(&mut self, read: impl FnOnce(&u64) -> R) -> Result<R, Closed> {
         self.recv_ref().map(|value| read(&value)).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn handle_batch_by_ref(
         &mut self,
         max: usize,
@@ -259,7 +259,7 @@ impl Receiver for mainspring::Receiver<u64> {
         self.handle_batch_ref(max, |_, value| read(value)).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv_event(&mut self) -> Option<u64> {
         loop {
             if let Event::Message(_, value) = Self::try_recv_event(self).ok()? {
@@ -270,33 +270,33 @@ impl Receiver for mainspring::Receiver<u64> {
 }
 
 impl OrderedReceiver for mainspring::Receiver<u64> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<(u64, u64), Closed> {
         Self::recv(self).map(|(seq, value)| (seq.get(), value)).map_err(|_| Closed)
     }
 }
 
 impl Publisher for mainspring::Publisher<u64> {
-    #[inline]
+    #[inline(always)]
     fn publish(&mut self, state: u64) -> Result<(), Closed> {
         Self::publish(self, state).map(drop).map_err(|_| Closed)
     }
 }
 
 impl Reader for mainspring::Latest<u64> {
-    #[inline]
+    #[inline(always)]
     fn changed(&mut self) -> Result<u64, Closed> {
         self.wait_changed().map(|state| **state).map_err(|_| Closed)
     }
 }
 
 impl Receiver for Merge<u64> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         Self::recv(self).map(|(_, value)| value).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn handle_batch(&mut self, max: usize, mut take: impl FnMut(u64)) -> Result<usize, Closed> {
         Self::handle_batch(self, max, |_, value| take(value)).map_err(|_| Closed)
     }

@@ -66,19 +66,19 @@ impl Members for Subscribable<u64> {
 }
 
 impl Sender for Publisher<u64> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         waiting::spin_until(|| self.try_publish(value).ok().map(Ok))
     }
 }
 
 impl Receiver for Subscriber<u64> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         Ok(waiting::spin_until(|| Receiver::try_recv(self)))
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<u64> {
         Self::try_recv(self).ok()
     }
@@ -99,12 +99,12 @@ impl Stage {
 }
 
 impl Receiver for Stage {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         Ok(waiting::spin_until(|| self.try_recv()))
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<u64> {
         match &self.barrier {
             Some(barrier) => self.subscriber.try_recv_gated(barrier).ok(),

@@ -40,19 +40,19 @@ struct Chunks(Consumer<u64>);
 impl Receiver for Chunks {
     const READS_BATCHES: bool = true;
 
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         self.0.recv()
     }
 
-    #[inline]
+    #[inline(always)]
     fn handle_batch(&mut self, max: usize, take: impl FnMut(u64)) -> Result<usize, Closed> {
         self.0.handle_batch(max, take)
     }
 }
 
 impl<T: Message + Copy> Sender<T> for Producer<T> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: T) -> Result<(), Closed> {
         waiting::spin_until(|| match self.push(value) {
             Ok(()) => Some(Ok(())),
@@ -60,12 +60,12 @@ impl<T: Message + Copy> Sender<T> for Producer<T> {
         })
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_send(&mut self, value: T) -> bool {
         self.push(value).is_ok()
     }
 
-    #[inline]
+    #[inline(always)]
     fn send_batch(&mut self, values: impl Iterator<Item = T>) -> Result<(), Closed> {
         let mut values = values.peekable();
         while values.peek().is_some() {
@@ -82,7 +82,7 @@ impl<T: Message + Copy> Sender<T> for Producer<T> {
 }
 
 impl<T: Message + Copy> Receiver<T> for Consumer<T> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<T, Closed> {
         waiting::spin_until(|| {
             if let Ok(value) = self.pop() {
@@ -93,12 +93,12 @@ impl<T: Message + Copy> Receiver<T> for Consumer<T> {
         })
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<T> {
         self.pop().ok()
     }
 
-    #[inline]
+    #[inline(always)]
     fn handle_batch(&mut self, max: usize, mut take: impl FnMut(T)) -> Result<usize, Closed> {
         let available = waiting::spin_until(|| match self.slots().min(max) {
             // The producer has gone, so this second read finds any last message.

@@ -29,7 +29,7 @@ use crate::message::Sequenced;
 pub(crate) struct WithSeq<R>(R);
 
 impl<R: Receiver<Sequenced>> OrderedReceiver for WithSeq<R> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<Sequenced, Closed> {
         self.0.recv()
     }
@@ -67,7 +67,7 @@ impl<S> Locking<S> {
 }
 
 impl<S: Sender<Sequenced>> Sender for Locking<S> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         let (last, to) = &mut *self.locked.lock();
         *last += 1;
@@ -181,7 +181,7 @@ struct Poller {
 
 impl Poller {
     /// Waits for a ring with messages, beginning with the next one.
-    #[inline]
+    #[inline(always)]
     fn find(&mut self) -> Result<(), Closed> {
         let Self { rings, turn, available, .. } = self;
         waiting::spin_until(|| {
@@ -202,7 +202,7 @@ impl Poller {
 }
 
 impl OrderedReceiver for Poller {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<Sequenced, Closed> {
         if self.available == 0 {
             self.find()?;
@@ -245,7 +245,7 @@ struct Splitter<S> {
 }
 
 impl<S: Sender> Sender for Arc<Mutex<Splitter<S>>> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         let worker = hash(value) % WORKERS;
         let mut splitter = self.lock();
@@ -263,7 +263,7 @@ struct Joiner<R> {
 }
 
 impl<R: Receiver> OrderedReceiver for Joiner<R> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<Sequenced, Closed> {
         let worker = self.turns.recv()? as usize;
         self.last += 1;

@@ -37,12 +37,12 @@ impl Watched for Mainspring {
 }
 
 impl<R: Receiver> Receiver for WithProgress<R, Progress> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         self.receiver.recv()
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<u64> {
         self.receiver.try_recv()
     }
@@ -57,7 +57,7 @@ impl Watched for Crossbeam {
 }
 
 impl<R> WithProgress<R, Arc<AtomicU64>> {
-    #[inline]
+    #[inline(always)]
     fn publish(&self, message: u64) {
         // Release: a reader of the progress would load it with Acquire.
         black_box(&self.progress).store(message, Release);
@@ -65,12 +65,12 @@ impl<R> WithProgress<R, Arc<AtomicU64>> {
 }
 
 impl<R: Receiver> Receiver for WithProgress<R, Arc<AtomicU64>> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         self.receiver.recv().inspect(|&message| self.publish(message))
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<u64> {
         self.receiver.try_recv().inspect(|&message| self.publish(message))
     }
@@ -82,7 +82,7 @@ pub(crate) trait Inputs: Send + 'static {
     fn reader(&mut self) -> impl FnMut() -> Result<u64, Closed>;
 
     /// Receives `count` messages, in batches if `reading` says so and the contender has such a call.
-    #[inline]
+    #[inline(always)]
     fn read(&mut self, count: u64, _: Reading, mut take: impl FnMut(u64)) -> Result<(), Closed> {
         let mut receive = self.reader();
         (0..count).try_for_each(|_| receive().map(&mut take))
@@ -94,7 +94,7 @@ impl<R: Receiver> Inputs for R {
         || self.recv()
     }
 
-    #[inline]
+    #[inline(always)]
     fn read(&mut self, count: u64, reading: Reading, take: impl FnMut(u64)) -> Result<(), Closed> {
         self.recv_exactly(count, reading, take)
     }
@@ -164,7 +164,7 @@ impl OpenGroup for TokioBroadcast {
 }
 
 impl Sender for broadcast::Sender<u64> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map(drop).map_err(|_| Closed)
     }
@@ -200,14 +200,14 @@ impl Chain for Mainspring {
 struct Stage(mainspring::Receiver<u64>);
 
 impl Receiver for Stage {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         let mut received = None;
         self.0.handle_batch(1, |_, value| received = Some(value)).map_err(|_| Closed)?;
         received.ok_or(Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<u64> {
         let mut received = None;
         self.0.try_handle_batch(1, |_, value| received = Some(value)).ok()?;
@@ -234,7 +234,7 @@ struct Link {
 }
 
 impl Link {
-    #[inline]
+    #[inline(always)]
     fn send_on(&self, value: u64) -> Result<u64, Closed> {
         if let Some(output) = &self.output {
             output.send(value).map_err(|_| Closed)?;
@@ -244,12 +244,12 @@ impl Link {
 }
 
 impl Receiver for Link {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         self.send_on(self.input.recv().map_err(|_| Closed)?)
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<u64> {
         self.send_on(self.input.try_recv().ok()?).ok()
     }

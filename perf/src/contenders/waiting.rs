@@ -18,20 +18,20 @@ use crate::progress;
 /// Yields before a thread that can sleep does so.
 const YIELDS: u32 = 16;
 
-/// The index of the current wait in [`Wait::ALL`]. A process has one run at a time, so the ends need not carry it.
+/// The discriminant of the current [`Wait`]. A process has one run at a time, so the ends need not carry it.
 static CURRENT: AtomicUsize = AtomicUsize::new(Wait::Own as usize);
 
 /// What a thread does after a poll that has found nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
     /// A channel uses its blocking calls, without a poll. A ring has none, and yields.
-    Own,
+    Own = 0,
     /// The thread yields at once.
-    Yield,
+    Yield = 1,
     /// The thread polls for longer than an answer from another core takes, and then yields.
-    Spin,
+    Spin = 2,
     /// The thread pauses between its polls, which leaves the cache lines to the other end, and then yields.
-    Pause,
+    Pause = 3,
 }
 
 impl Wait {
@@ -45,28 +45,23 @@ impl Wait {
         CURRENT.store(self as usize, Relaxed);
     }
 
-    #[inline]
+    #[inline(always)]
     fn current() -> Self {
-        Self::ALL[CURRENT.load(Relaxed) % Self::ALL.len()]
+        match CURRENT.load(Relaxed) {
+            0 => Self::Own,
+            1 => Self::Yield,
+            2 => Self::Spin,
+            _ => Self::Pause,
+        }
     }
 
     /// The polls before the first yield.
-    #[inline]
+    #[inline(always)]
     fn spins(self) -> u32 {
         match self {
             Self::Own | Self::Yield => 0,
             Self::Spin => 128,
             Self::Pause => 16,
-        }
-    }
-
-    /// Waits once, after so many earlier polls have failed.
-    #[cold]
-    fn idle(self, failed: u32) {
-        match self {
-            _ if failed >= self.spins() => thread::yield_now(),
-            Self::Pause => (0..32).for_each(|_| spin_loop()),
-            _ => spin_loop(),
         }
     }
 
@@ -96,24 +91,34 @@ impl Wait {
     }
 }
 
+/// Waits once, after so many polls have failed before the last one. Returns their number with the last one.
+#[cold]
+#[inline(never)]
+fn idle(failed: u32) -> u32 {
+    match Wait::current() {
+        wait if failed >= wait.spins() => thread::yield_now(),
+        Wait::Pause => (0..32).for_each(|_| spin_loop()),
+        _ => spin_loop(),
+    }
+    failed.saturating_add(1)
+}
+
 /// Polls until there is a result.
-#[inline]
+#[inline(always)]
 pub(crate) fn spin_until<R>(mut poll: impl FnMut() -> Option<R>) -> R {
-    let mut failed = 0_u32;
+    let mut failed = 0;
     loop {
         if let Some(found) = poll() {
             return found;
         }
-        Wait::current().idle(failed);
-        failed = failed.saturating_add(1);
+        failed = idle(failed);
     }
 }
 
 /// Polls for as long as the current wait allows. After `None`, the caller blocks.
-#[inline]
+#[inline(always)]
 pub(crate) fn spin_briefly<R>(mut poll: impl FnMut() -> Option<R>) -> Option<R> {
-    let wait = Wait::current();
-    if wait == Wait::Own {
+    if Wait::current() == Wait::Own {
         return None;
     }
     let mut failed = 0;
@@ -121,11 +126,10 @@ pub(crate) fn spin_briefly<R>(mut poll: impl FnMut() -> Option<R>) -> Option<R> 
         if let Some(found) = poll() {
             return Some(found);
         }
-        if failed == wait.spins() + YIELDS {
+        failed = idle(failed);
+        if failed > Wait::current().spins() + YIELDS {
             return None;
         }
-        wait.idle(failed);
-        failed += 1;
     }
 }
 
@@ -141,7 +145,7 @@ pub(super) fn polling<S, R>((sender, receiver): (S, R)) -> (Polling<S>, Polling<
 }
 
 impl<T: Copy, S: Sender<T>> Sender<T> for Polling<S> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: T) -> Result<(), Closed> {
         match spin_briefly(|| self.0.try_send(value).then_some(())) {
             Some(()) => Ok(()),
@@ -149,24 +153,27 @@ impl<T: Copy, S: Sender<T>> Sender<T> for Polling<S> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_send(&mut self, value: T) -> bool {
         self.0.try_send(value)
     }
 }
 
 impl<T, R: Receiver<T>> Receiver<T> for Polling<R> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<T, Closed> {
-        spin_briefly(|| self.0.try_recv()).map_or_else(|| self.0.recv(), Ok)
+        match spin_briefly(|| self.0.try_recv()) {
+            Some(value) => Ok(value),
+            None => self.0.recv(),
+        }
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<T> {
         self.0.try_recv()
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_handle_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
         self.0.try_handle_batch(max, take)
     }
@@ -176,14 +183,14 @@ impl<T, R: Receiver<T>> Receiver<T> for Polling<R> {
 pub(crate) struct Polled<E>(pub(crate) E);
 
 impl<T: Copy, S: Sender<T>> Sender<T> for Polled<S> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: T) -> Result<(), Closed> {
         spin_until(|| self.0.try_send(value).then_some(Ok(())))
     }
 }
 
 impl<T, R: Receiver<T>> Receiver<T> for Polled<R> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<T, Closed> {
         spin_until(|| self.0.try_recv().map(Ok))
     }

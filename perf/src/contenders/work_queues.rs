@@ -21,7 +21,7 @@ impl WorkQueue for Mainspring {
 }
 
 impl Receiver for mainspring::SharedReceiver<u64> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         Self::recv(self).map(|(_, value)| value).map_err(|_| Closed)
     }
@@ -44,12 +44,12 @@ impl WorkQueue for Fanring {
 }
 
 impl Sender for mpmc::Sender<u64> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_send(&mut self, value: u64) -> bool {
         Self::try_send(self, value).is_ok()
     }

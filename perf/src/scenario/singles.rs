@@ -121,7 +121,7 @@ pub(super) fn stage_trip<C: Chain>(load: &Load) -> Result<f64> {
 struct NoAnswer;
 
 impl Sender for NoAnswer {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, _: u64) -> Result<(), Closed> {
         Ok(())
     }
@@ -139,7 +139,7 @@ impl<S> InTurn<S> {
         Self { senders, next: 0 }
     }
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> &mut S {
         let at = self.next;
         // A division would take as long as a peer's send.
@@ -149,7 +149,7 @@ impl<S> InTurn<S> {
 }
 
 impl<S: Sender> Sender for InTurn<S> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         self.next().send(value)
     }
