@@ -45,7 +45,7 @@ pub(crate) use self::ends::{
     BATCH_RECEIVED, Closed, OrderedReceiver, Reading, Receiver, Router, Sender,
 };
 pub(crate) use self::id::{ContenderId, types};
-pub(crate) use self::waiting::{Polled, Wait};
+pub(crate) use self::waiting::{Polled, Wait, Waits};
 use crate::failure::Result;
 use crate::load::Load;
 

@@ -35,8 +35,9 @@ pub(crate) const TABLES: [&str; 3] = [FORMS, HOP, CROWDS];
 const LEGEND: &str = "\
 Instructions of all threads for one message, round trip or visit, without those of the kernel. Valgrind
 runs one thread at a time, so a thread that waits spends all of its polls: in ping-pong and idle-wakeup,
-these are most of the count. The latencies at a rate, ping-pong-parked and churn-shared have
-no count, because theirs would depend on the time and the scheduler.";
+these are most of the count. A channel uses its blocking calls, and a ring yields at once. The latencies at
+a rate, ping-pong-parked and churn-shared have no count, because theirs would depend on the time and the
+scheduler.";
 
 const FORMS_LEGEND: &str = "\
 Instructions for one send and one receive of a single message on one thread, with those of the loop around them.

@@ -11,7 +11,7 @@ use mainspring::{Arena, Engine, Frame};
 use nexus_logbuf::queue::{mpsc, spsc};
 
 use crate::contenders::waiting::{spin_briefly, spin_until};
-use crate::contenders::{Wait, several};
+use crate::contenders::{Wait, Waits, several};
 use crate::effort::Effort;
 use crate::failure::{Failure, Result};
 use crate::versions;
@@ -72,21 +72,22 @@ pub(crate) fn run(effort: Effort, out: &mut impl Write) -> Result<()> {
 
     let mut waits = Vec::new();
     for (stream, sent) in STREAMS.iter().zip(sums) {
-        let fastest = |contender: &Contender| {
+        let try_each = |contender: &Contender| {
             let label = format_args!("{}, {}", stream.what, contender.name);
             let time = |wait| stream.time(contender, wait, sent);
-            Wait::fastest(label, contender.waits, effort.tries(), time)
+            Waits::try_each(label, contender.waits, effort.tries(), time)
         };
-        waits.push(CONTENDERS.iter().map(fastest).collect::<Result<Vec<_>>>()?);
+        waits.push(CONTENDERS.iter().map(try_each).collect::<Result<Vec<_>>>()?);
     }
 
     let mut probe = Probe::default();
     while let Some(round) = tally.next_round(effort.rounds()) {
-        for ((stream, sent), waits) in STREAMS.iter().zip(sums).zip(&waits) {
+        for ((stream, sent), waits) in STREAMS.iter().zip(sums).zip(&mut waits) {
             let measure = Measure { what: stream.what, better: Better::Less };
             for at in gauge::in_turn(round, CONTENDERS.len()) {
                 let contender = &CONTENDERS[at];
-                let (nanos, line_ns) = probe.around(|| stream.time(contender, waits[at], sent));
+                let time = |wait| stream.time(contender, wait, sent);
+                let (nanos, line_ns) = probe.around(|| waits[at].time_fastest(time));
                 let sample = Sample { value: nanos?, line_ns: Some(line_ns) };
                 tally.add(measure, contender.name, sample);
             }

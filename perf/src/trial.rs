@@ -9,11 +9,11 @@
 //! by which the rounds are sorted into near and far. The cores keep a placement for longer than a trial lasts. So each
 //! round passes over all trials, and each trial meets every placement of the whole measurement.
 //!
-//! Before the rounds, each contender tries its waits, and keeps the fastest. These runs count for no figure.
+//! Before the rounds, each contender tries its waits. These runs count for no figure.
 
 use gauge::{Better, Measure, Probe, Sample, Tally};
 
-use crate::contenders::{ContenderId, Wait};
+use crate::contenders::{ContenderId, Wait, Waits};
 use crate::effort::Effort;
 use crate::failure::Result;
 use crate::scenario::Scenario;
@@ -39,28 +39,27 @@ impl Trial {
         Self { what: format!("`{name}`: {}", scenario.about), scenario, peers: peers.into() }
     }
 
-    /// Returns mainspring and then the peers, each with its fastest wait.
+    /// Returns mainspring and then the peers, after each has tried its waits.
     fn entrants(&self, effort: Effort) -> Result<Vec<Entrant>> {
         let enter = |&id: &ContenderId| {
             let label = format_args!("{}, {}", self.scenario.name, id.name());
-            let time = |wait| self.run(Entrant { id, wait }, effort);
-            let wait = Wait::fastest(label, self.scenario.waits(id), effort.tries(), time)?;
-            Ok(Entrant { id, wait })
+            let time = |wait| self.run(id, wait, effort);
+            let waits = Waits::try_each(label, self.scenario.waits(id), effort.tries(), time)?;
+            Ok(Entrant { id, waits })
         };
         [ContenderId::Mainspring].iter().chain(&self.peers).map(enter).collect()
     }
 
-    fn run(&self, Entrant { id, wait }: Entrant, effort: Effort) -> Result<f64> {
+    fn run(&self, id: ContenderId, wait: Wait, effort: Effort) -> Result<f64> {
         let ns = self.scenario.run(id, wait, self.scenario.load(effort));
         ns.map_err(|failure| failure.of(id.name()).of(self.scenario.name))
     }
 }
 
-/// A contender with one of its waits.
-#[derive(Clone, Copy)]
+/// A contender in one trial.
 struct Entrant {
     id: ContenderId,
-    wait: Wait,
+    waits: Waits,
 }
 
 /// Runs the trials, and adds each run to the tally.
@@ -69,16 +68,19 @@ pub(crate) fn measure(trials: &[Trial], effort: Effort, mut tally: Tally) -> Res
         tally.version(peer.package(), Some(peer.version()));
     }
 
-    let entrants = trials.iter().map(|trial| trial.entrants(effort)).collect::<Result<Vec<_>>>()?;
+    let mut entrants =
+        trials.iter().map(|trial| trial.entrants(effort)).collect::<Result<Vec<_>>>()?;
 
     let mut probe = Probe::default();
     while let Some(round) = tally.next_round(effort.rounds()) {
-        for (trial, entrants) in trials.iter().zip(&entrants) {
+        for (trial, entrants) in trials.iter().zip(&mut entrants) {
             let measure = Measure { what: &trial.what, better: Better::Less };
-            for entrant in gauge::in_turn(round, entrants.len()).map(|at| entrants[at]) {
-                let (ns, line_ns) = probe.around(|| trial.run(entrant, effort));
+            for at in gauge::in_turn(round, entrants.len()) {
+                let Entrant { id, waits } = &mut entrants[at];
+                let time = |wait| trial.run(*id, wait, effort);
+                let (ns, line_ns) = probe.around(|| waits.time_fastest(time));
                 let line_ns = trial.scenario.has_threads.then_some(line_ns);
-                tally.add(measure, entrant.id.name(), Sample { value: ns?, line_ns });
+                tally.add(measure, id.name(), Sample { value: ns?, line_ns });
             }
         }
     }

@@ -35,7 +35,7 @@ pub(crate) const fn fastest(name: &'static str, about: &'static str) -> Highligh
     Highlight { name, peer: None, about }
 }
 
-/// The engine's figures in the plot. The choice is fixed, with the losses: it does not depend on the results.
+/// The engine's figures in the plot. The choice of the measures is fixed, with the losses.
 #[rustfmt::skip]
 pub const HIGHLIGHTS: &[Highlight] = &[
     row("`one-to-one`",         "crossbeam-channel", "stream: one to one"),

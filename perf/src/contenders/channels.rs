@@ -186,7 +186,8 @@ sender!(Tx<spsc::Array<T>>, Self::send, Self::try_send);
 receiver!(Rx<mpsc::Array<T>>, Self::recv, Self::try_recv);
 receiver!(Rx<spsc::Array<T>>, Self::recv, Self::try_recv);
 
-/// rapidfire: it has no blocking calls, so a thread blocks on its futures. MPSC is its cheapest flavour.
+/// rapidfire: it has no blocking calls, so a thread blocks on a future once a `try_` call has failed. MPSC is its
+/// cheapest flavour.
 #[derive(Default)]
 pub(crate) struct Rapidfire;
 
@@ -200,7 +201,12 @@ impl Bounded for Rapidfire {
     }
 }
 
-sender!(rapidfire::Sender<T>, |to, value| block_on(Self::send(to, value)), Self::try_send);
+sender!(
+    rapidfire::Sender<T>,
+    |to, value| Self::try_send(to, value)
+        .or_else(|error| block_on(Self::send(to, error.into_inner()))),
+    Self::try_send
+);
 
 /// A receiver of rapidfire, and the vector that its batch operation fills.
 pub(crate) struct RapidfireRx<T> {
@@ -211,7 +217,7 @@ pub(crate) struct RapidfireRx<T> {
 impl<T: Message> Receiver<T> for RapidfireRx<T> {
     #[inline(always)]
     fn recv(&mut self) -> Result<T, Closed> {
-        block_on(self.from.recv()).map_err(|_| Closed)
+        self.from.try_recv().or_else(|_| block_on(self.from.recv())).map_err(|_| Closed)
     }
 
     #[inline(always)]

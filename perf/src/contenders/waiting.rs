@@ -1,8 +1,8 @@
 //! How a peer's thread waits for a message, or for a free slot.
 //!
 //! No wait is the best one everywhere. With a core for each thread, spinning is fastest. With more threads than cores,
-//! a thread that spins keeps the other end from running. So [`Wait::fastest`] tries each [`Wait`] before the rounds, on
-//! the machine and in the scenario that are measured.
+//! a thread that spins keeps the other end from running. So [`Waits`] tries each [`Wait`], on the machine and in the
+//! scenario that are measured, and gives each round the fastest.
 //!
 //! A ring has no call that sleeps, so it polls until it has a result ([`spin_until`]). A channel polls for a while, and
 //! then uses its blocking call ([`Polling`]).
@@ -64,30 +64,54 @@ impl Wait {
             Self::Pause => 16,
         }
     }
+}
 
-    /// Times `tries` runs with each of the waits, in turn, and returns the wait with the least median.
+/// The times of one contender's runs in one scenario, by their wait.
+pub(crate) struct Waits(Vec<Tried>);
+
+struct Tried {
+    wait: Wait,
+    times: Vec<f64>,
+}
+
+impl Tried {
+    fn median(&self) -> f64 {
+        gauge::median(self.times.iter().copied())
+    }
+}
+
+impl Waits {
+    /// Times `tries` runs with each of the waits, in turn, and prints their medians behind `label`.
     ///
-    /// It prints the medians behind `label`. A single wait needs no run.
-    pub(crate) fn fastest(
+    /// A single wait needs no run.
+    pub(crate) fn try_each(
         label: fmt::Arguments<'_>,
-        waits: &[Self],
+        waits: &[Wait],
         tries: usize,
-        mut time: impl FnMut(Self) -> Result<f64>,
+        mut time: impl FnMut(Wait) -> Result<f64>,
     ) -> Result<Self> {
-        if let [only] = waits {
-            return Ok(*only);
+        let mut all = Vec::from_iter(waits.iter().map(|&wait| Tried { wait, times: Vec::new() }));
+        if waits.len() > 1 {
+            for at in (0..tries).flat_map(|nth| gauge::in_turn(nth, waits.len())) {
+                all[at].times.push(time(waits[at])?);
+            }
+            let text =
+                |tried: &Tried| format!("{:?} {}", tried.wait, gauge::digits(tried.median()));
+            let texts = Vec::from_iter(all.iter().map(text));
+            progress::print_line(format_args!("{label}: {}", texts.join(", ")));
         }
+        Ok(Self(all))
+    }
 
-        let mut times = vec![Vec::new(); waits.len()];
-        for at in (0..tries).flat_map(|nth| gauge::in_turn(nth, waits.len())) {
-            times[at].push(time(waits[at])?);
-        }
-
-        let mut medians = Vec::from_iter(waits.iter().zip(times.into_iter().map(gauge::median)));
-        medians.sort_by(|(_, a), (_, b)| a.total_cmp(b));
-        let texts = medians.iter().map(|(wait, ns)| format!("{wait:?} {}", gauge::digits(*ns)));
-        progress::print_line(format_args!("{label}: {}", Vec::from_iter(texts).join(", ")));
-        Ok(*medians[0].0)
+    /// Times a run with the wait that has the least median so far.
+    ///
+    /// That run counts for the median, too. So a wait that was only lucky in its tries is soon replaced.
+    pub(crate) fn time_fastest(&mut self, time: impl FnOnce(Wait) -> Result<f64>) -> Result<f64> {
+        let fastest = self.0.iter_mut().min_by(|a, b| a.median().total_cmp(&b.median()));
+        let fastest = fastest.expect("each contender has a wait");
+        let ns = time(fastest.wait)?;
+        fastest.times.push(ns);
+        Ok(ns)
     }
 }
 
@@ -201,14 +225,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_least_median_wins_over_one_lucky_run() {
+    fn the_wait_with_the_least_median_runs_until_its_rounds_are_slower_than_another() {
         let mut yields = [1.0, 9.0, 9.0].into_iter();
-        let mut spins = [5.0, 90.0, 5.0].into_iter();
         let time = |wait| match wait {
             Wait::Yield => Ok(yields.next().unwrap()),
-            Wait::Spin => Ok(spins.next().unwrap()),
+            Wait::Spin => Ok(5.0),
             _ => Ok(7.0),
         };
-        assert_eq!(Wait::fastest(format_args!(""), Wait::ALL, 3, time).unwrap(), Wait::Spin);
+        let mut waits = Waits::try_each(format_args!(""), Wait::POLLING, 3, time).unwrap();
+
+        let mut used = Vec::new();
+        for _ in 0..5 {
+            let time = |wait| {
+                used.push(wait);
+                Ok(if wait == Wait::Spin { 60.0 } else { 7.0 })
+            };
+            waits.time_fastest(time).unwrap();
+        }
+        assert_eq!(used, [Wait::Spin, Wait::Spin, Wait::Spin, Wait::Pause, Wait::Pause]);
     }
 }
