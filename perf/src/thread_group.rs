@@ -87,7 +87,7 @@ pub(crate) type TimedResult<R> = Result<Timed<R>>;
 
 type Work<R> = Box<dyn FnOnce(&StartBarrier) -> TimedResult<R> + Send>;
 
-/// Gives the work of a thread cache lines of its own. It owns the ends of channels, which a ring writes for each message.
+/// Gives the work of a thread cache lines of its own, because a ring writes to its ends for each message.
 #[repr(align(128))]
 struct Apart<F>(F);
 

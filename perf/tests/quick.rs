@@ -205,7 +205,10 @@ fn the_record_of_the_latencies_has_each_peer_at_each_rate() {
 fn each_target_has_a_row() {
     let table = stdout(&perf(&["targets", "--quick"]));
     let wanted = table.lines().filter(|it| it.contains("too short") && !it.contains("| level"));
-    assert_eq!(wanted.count(), 56, "{table}");
+    let mut rows = Vec::from_iter(wanted.filter_map(|row| row.split('|').nth(1)));
+    // A latency has a row for each placement, and its peers can meet different ones.
+    rows.dedup_by(|a, b| a == b && a.contains("-at-"));
+    assert_eq!(rows.len(), 56, "{table}");
 }
 
 #[test]
