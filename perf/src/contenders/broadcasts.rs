@@ -15,12 +15,15 @@ impl Broadcast for Crossbeam {
 }
 
 /// Broadcasts by sending each message to each receiver.
-struct ToEach(Vec<crossbeam_channel::Sender<u64>>);
+struct ToEach<S>(Vec<S>);
 
-impl Sender for ToEach {
-    #[inline]
+impl<S: Sender> Sender for ToEach<S> {
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
-        self.0.iter().try_for_each(|to| to.send(value).map_err(|_| Closed))
+        for to in &mut self.0 {
+            to.send(value)?;
+        }
+        Ok(())
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! A crate supplies its constructor ([`Bounded`]) and the names of its calls (`sender!` and
 //! `receiver!`). The capabilities are built from these, as a user of the crate would build them.
+//! Each end is [`Polling`], so that the crate gets its fastest wait.
 
 use std::pin::pin;
 use std::sync::mpsc as std_mpsc;
@@ -10,13 +11,13 @@ use std::task::{Context, Waker};
 use crossfire::{MTx, Rx, Tx, mpsc, spsc};
 use pollster::block_on;
 
-use super::waiting::Polling;
+use super::waiting::{Polling, polling};
 use super::{
-    Choice, Choose, Closed, Contender, FanIn, GROUP_SIZE, Group, Many, Pair, Receiver, Router,
-    Routers, Sender,
+    ByHand, Choice, Choose, Closed, Contender, FanIn, GROUP_SIZE, Group, Many, Pair, Receiver,
+    Router, Routers, Sender,
 };
 use crate::failure::Result;
-use crate::load::{Load, Variant};
+use crate::load::Load;
 use crate::message::Message;
 
 /// The channels of one crate.
@@ -26,16 +27,18 @@ pub(crate) trait Bounded: Contender {
 
     fn mpsc<T: Message + Copy>(load: &Load) -> (Self::Tx<T>, Self::Rx<T>);
 
-    fn spsc(load: &Load) -> (impl Sender, impl Receiver) {
+    fn spsc(load: &Load) -> (impl Sender + use<Self>, impl Receiver + use<Self>) {
         Self::mpsc(load)
     }
 }
 
 impl<B: Bounded> Pair for B {
-    fn pair(&self, load: &Load) -> Result<(impl Sender, impl Receiver)> {
+    fn pair(&self, load: &Load) -> Result<(impl Sender + use<B>, impl Receiver + use<B>)> {
         Ok(B::spsc(load))
     }
 }
+
+impl<B: Bounded> ByHand for B {}
 
 impl<B: Bounded> FanIn for B {
     type Sender = B::Tx<u64>;
@@ -63,20 +66,20 @@ impl<B: Bounded> Routers for B {
 }
 
 impl<S: Sender> Router for Vec<S> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, target: usize, value: u64) -> Result<(), Closed> {
         self[target].send(value)
     }
 }
 
-impl<B: Bounded> Choose for B {
+impl<P: ByHand> Choose for P {
     fn choose(&self, load: &Load, choice: Choice) -> Group<impl Sender, impl Receiver> {
-        let (to, receivers) = (0..GROUP_SIZE).map(|_| B::spsc(load)).unzip();
+        let (to, receivers) = (0..GROUP_SIZE).map(|_| self.pair(load)).collect::<Result<_>>()?;
         Ok((Chooser { to, choice, next: 0 }, receivers))
     }
 }
 
-/// Sends each message to one of several channels.
+/// Sends each message to one of [`GROUP_SIZE`] channels. A division by that constant costs nothing.
 struct Chooser<S> {
     to: Vec<S>,
     choice: Choice,
@@ -85,25 +88,25 @@ struct Chooser<S> {
 }
 
 impl<S: Sender> Sender for Chooser<S> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
-        let (first, count) = (self.next, self.to.len());
         if let Choice::ByKey = self.choice {
-            return self.to[hash(value) % count].send(value);
+            return self.to[hash(value) % GROUP_SIZE].send(value);
         }
-        for at in (first..first + count).map(|turn| turn % count) {
+        let first = self.next;
+        for at in (first..first + GROUP_SIZE).map(|turn| turn % GROUP_SIZE) {
             if self.to[at].try_send(value) {
                 self.next = at + 1;
                 return Ok(());
             }
         }
         self.next = first + 1;
-        self.to[first % count].send(value)
+        self.to[first % GROUP_SIZE].send(value)
     }
 }
 
 /// A hash that costs one multiplication. The high bits of the product are the better ones.
-#[inline]
+#[inline(always)]
 pub(super) fn hash(key: u64) -> usize {
     (key.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as usize
 }
@@ -112,12 +115,12 @@ pub(super) fn hash(key: u64) -> usize {
 macro_rules! sender {
     ($end:ty, $send:expr, $try_send:expr) => {
         impl<T: Message> Sender<T> for $end {
-            #[inline]
+            #[inline(always)]
             fn send(&mut self, value: T) -> Result<(), Closed> {
                 $send(&*self, value).map_err(|_| Closed)
             }
 
-            #[inline]
+            #[inline(always)]
             fn try_send(&mut self, value: T) -> bool {
                 $try_send(&*self, value).is_ok()
             }
@@ -129,12 +132,12 @@ macro_rules! sender {
 macro_rules! receiver {
     ($end:ty, $recv:expr, $try_recv:expr) => {
         impl<T: Message + Copy> Receiver<T> for $end {
-            #[inline]
+            #[inline(always)]
             fn recv(&mut self) -> Result<T, Closed> {
                 $recv(self).map_err(|_| Closed)
             }
 
-            #[inline]
+            #[inline(always)]
             fn try_recv(&mut self) -> Option<T> {
                 $try_recv(self).ok()
             }
@@ -143,22 +146,16 @@ macro_rules! receiver {
 }
 pub(super) use receiver;
 
-/// Ends that poll before they block, if the load asks for that.
-fn polling<S, R>((tx, rx): (S, R), load: &Load) -> (Polling<S>, Polling<R>) {
-    let spins = load.variant == Variant::Spin;
-    (Polling { end: tx, spins }, Polling { end: rx, spins })
-}
-
 /// crossbeam-channel: the usual choice. It polls by itself, and has no batch operations.
 #[derive(Default)]
 pub(crate) struct Crossbeam;
 
 impl Bounded for Crossbeam {
-    type Tx<T: Message + Copy> = crossbeam_channel::Sender<T>;
-    type Rx<T: Message + Copy> = crossbeam_channel::Receiver<T>;
+    type Tx<T: Message + Copy> = Polling<crossbeam_channel::Sender<T>>;
+    type Rx<T: Message + Copy> = Polling<crossbeam_channel::Receiver<T>>;
 
     fn mpsc<T: Message + Copy>(load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
-        crossbeam_channel::bounded(load.shared_capacity())
+        polling(crossbeam_channel::bounded(load.shared_capacity()))
     }
 }
 
@@ -175,12 +172,12 @@ impl Bounded for Crossfire {
 
     fn mpsc<T: Message + Copy>(load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
         crossfire::detect_backoff_cfg();
-        polling(mpsc::bounded_blocking(load.shared_capacity()), load)
+        polling(mpsc::bounded_blocking(load.shared_capacity()))
     }
 
-    fn spsc(load: &Load) -> (impl Sender, impl Receiver) {
+    fn spsc(load: &Load) -> (impl Sender + use<>, impl Receiver + use<>) {
         crossfire::detect_backoff_cfg();
-        polling(spsc::bounded_blocking::<u64>(load.capacity), load)
+        polling(spsc::bounded_blocking::<u64>(load.capacity))
     }
 }
 
@@ -189,7 +186,8 @@ sender!(Tx<spsc::Array<T>>, Self::send, Self::try_send);
 receiver!(Rx<mpsc::Array<T>>, Self::recv, Self::try_recv);
 receiver!(Rx<spsc::Array<T>>, Self::recv, Self::try_recv);
 
-/// rapidfire: it has no blocking calls, so a thread blocks on its futures. MPSC is its cheapest flavour.
+/// rapidfire: it has no blocking calls, so a thread blocks on a future once a `try_` call has failed. MPSC is its
+/// cheapest flavour.
 #[derive(Default)]
 pub(crate) struct Rapidfire;
 
@@ -199,11 +197,16 @@ impl Bounded for Rapidfire {
 
     fn mpsc<T: Message + Copy>(load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
         let (sender, from) = rapidfire::mpsc::bounded(load.shared_capacity());
-        polling((sender, RapidfireRx { from, batch: Vec::new() }), load)
+        polling((sender, RapidfireRx { from, batch: Vec::new() }))
     }
 }
 
-sender!(rapidfire::Sender<T>, |to, value| block_on(Self::send(to, value)), Self::try_send);
+sender!(
+    rapidfire::Sender<T>,
+    |to, value| Self::try_send(to, value)
+        .or_else(|error| block_on(Self::send(to, error.into_inner()))),
+    Self::try_send
+);
 
 /// A receiver of rapidfire, and the vector that its batch operation fills.
 pub(crate) struct RapidfireRx<T> {
@@ -212,17 +215,17 @@ pub(crate) struct RapidfireRx<T> {
 }
 
 impl<T: Message> Receiver<T> for RapidfireRx<T> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<T, Closed> {
-        block_on(self.from.recv()).map_err(|_| Closed)
+        self.from.try_recv().or_else(|_| block_on(self.from.recv())).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<T> {
         self.from.try_recv().ok()
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_handle_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
         // On an empty channel, the future would register a waker. Dropping it loses no message.
         if !self.from.is_empty() {
@@ -238,12 +241,12 @@ impl<T: Message> Receiver<T> for RapidfireRx<T> {
 pub(crate) struct Fanring;
 
 impl Bounded for Fanring {
-    type Tx<T: Message + Copy> = FanringTx<T>;
-    type Rx<T: Message + Copy> = fanring::mpsc::Receiver<T>;
+    type Tx<T: Message + Copy> = Polling<FanringTx<T>>;
+    type Rx<T: Message + Copy> = Polling<fanring::mpsc::Receiver<T>>;
 
     fn mpsc<T: Message + Copy>(load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
         let (sender, receiver) = fanring::mpsc::channel(load.capacity);
-        (FanringTx(Some(sender)), receiver)
+        polling((FanringTx(Some(sender)), receiver))
     }
 }
 
@@ -257,12 +260,12 @@ impl<T> Clone for FanringTx<T> {
 }
 
 impl<T: Message> Sender<T> for FanringTx<T> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: T) -> Result<(), Closed> {
         self.0.as_mut().ok_or(Closed)?.send(value).map_err(|_| Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_send(&mut self, value: T) -> bool {
         self.0.as_mut().is_some_and(|sender| sender.try_send(value).is_ok())
     }
@@ -275,7 +278,7 @@ receiver!(fanring::mpsc::Receiver<T>, Self::recv, Self::try_recv);
 pub(crate) struct Std;
 
 impl Pair for Std {
-    fn pair(&self, load: &Load) -> Result<(impl Sender, impl Receiver)> {
+    fn pair(&self, load: &Load) -> Result<(impl Sender + use<>, impl Receiver + use<>)> {
         Ok(std_mpsc::sync_channel(load.capacity))
     }
 }

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Release};
 
 use crossbeam_channel::bounded;
-use mainspring::{Merge, Progress};
+use mainspring::Progress;
 use tokio::sync::broadcast;
 
 use super::broadcasts::TokioBroadcast;
 use super::channels::Crossbeam;
 use super::mainspring::Mainspring;
-use super::{Closed, Contender, Group, Receiver, Sender};
+use super::{Closed, Contender, Group, Reading, Receiver, Sender, waiting};
 use crate::failure::{Failure, Result};
 use crate::load::Load;
 
@@ -37,12 +37,12 @@ impl Watched for Mainspring {
 }
 
 impl<R: Receiver> Receiver for WithProgress<R, Progress> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         self.receiver.recv()
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<u64> {
         self.receiver.try_recv()
     }
@@ -57,7 +57,7 @@ impl Watched for Crossbeam {
 }
 
 impl<R> WithProgress<R, Arc<AtomicU64>> {
-    #[inline]
+    #[inline(always)]
     fn publish(&self, message: u64) {
         // Release: a reader of the progress would load it with Acquire.
         black_box(&self.progress).store(message, Release);
@@ -65,12 +65,12 @@ impl<R> WithProgress<R, Arc<AtomicU64>> {
 }
 
 impl<R: Receiver> Receiver for WithProgress<R, Arc<AtomicU64>> {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         self.receiver.recv().inspect(|&message| self.publish(message))
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<u64> {
         self.receiver.try_recv().inspect(|&message| self.publish(message))
     }
@@ -81,35 +81,22 @@ pub(crate) trait Inputs: Send + 'static {
     /// Returns a call that waits for a message of any channel. It borrows the ends, as crossbeam's `Select` does.
     fn reader(&mut self) -> impl FnMut() -> Result<u64, Closed>;
 
-    /// Receives `count` messages, in batches of at most `max` if the contender has such a call.
-    #[inline]
-    fn read(&mut self, count: u64, _max: usize, mut take: impl FnMut(u64)) -> Result<(), Closed> {
+    /// Receives `count` messages, in batches if `reading` says so and the contender has such a call.
+    #[inline(always)]
+    fn read(&mut self, count: u64, _: Reading, mut take: impl FnMut(u64)) -> Result<(), Closed> {
         let mut receive = self.reader();
         (0..count).try_for_each(|_| receive().map(&mut take))
     }
 }
 
-impl Inputs for Merge<u64> {
+impl<R: Receiver> Inputs for R {
     fn reader(&mut self) -> impl FnMut() -> Result<u64, Closed> {
-        || Receiver::recv(self)
+        || self.recv()
     }
 
-    #[inline]
-    fn read(&mut self, count: u64, max: usize, mut take: impl FnMut(u64)) -> Result<(), Closed> {
-        if max == 1 {
-            return (0..count).try_for_each(|_| Receiver::recv(self).map(&mut take));
-        }
-        let mut left = count as usize;
-        while left > 0 {
-            left -= Receiver::handle_batch(self, max.min(left), &mut take)?;
-        }
-        Ok(())
-    }
-}
-
-impl Inputs for crossbeam_channel::Receiver<u64> {
-    fn reader(&mut self) -> impl FnMut() -> Result<u64, Closed> {
-        || Receiver::recv(self)
+    #[inline(always)]
+    fn read(&mut self, count: u64, reading: Reading, take: impl FnMut(u64)) -> Result<(), Closed> {
+        self.recv_exactly(count, reading, take)
     }
 }
 
@@ -121,7 +108,8 @@ impl Inputs for Vec<crossbeam_channel::Receiver<u64>> {
             select.recv(receiver);
         }
         move || {
-            let ready = select.select();
+            let ready = waiting::spin_briefly(|| select.try_select().ok());
+            let ready = ready.unwrap_or_else(|| select.select());
             let receiver = &receivers[ready.index()];
             ready.recv(receiver).map_err(|_| Closed)
         }
@@ -176,7 +164,7 @@ impl OpenGroup for TokioBroadcast {
 }
 
 impl Sender for broadcast::Sender<u64> {
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, value: u64) -> Result<(), Closed> {
         Self::send(self, value).map(drop).map_err(|_| Closed)
     }
@@ -212,14 +200,14 @@ impl Chain for Mainspring {
 struct Stage(mainspring::Receiver<u64>);
 
 impl Receiver for Stage {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         let mut received = None;
         self.0.handle_batch(1, |_, value| received = Some(value)).map_err(|_| Closed)?;
         received.ok_or(Closed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<u64> {
         let mut received = None;
         self.0.try_handle_batch(1, |_, value| received = Some(value)).ok()?;
@@ -246,7 +234,7 @@ struct Link {
 }
 
 impl Link {
-    #[inline]
+    #[inline(always)]
     fn send_on(&self, value: u64) -> Result<u64, Closed> {
         if let Some(output) = &self.output {
             output.send(value).map_err(|_| Closed)?;
@@ -256,12 +244,12 @@ impl Link {
 }
 
 impl Receiver for Link {
-    #[inline]
+    #[inline(always)]
     fn recv(&mut self) -> Result<u64, Closed> {
         self.send_on(self.input.recv().map_err(|_| Closed)?)
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_recv(&mut self) -> Option<u64> {
         self.send_on(self.input.try_recv().ok()?).ok()
     }
