@@ -50,6 +50,8 @@ pub(crate) struct Scenario {
     pub(crate) about: &'static str,
     /// Whether it has several threads, so that the distance between the cores matters.
     pub(crate) has_threads: bool,
+    /// It has exactly two threads, so these can spin without a yield.
+    has_two_threads: bool,
     /// The messages of a run.
     messages: u64,
     /// The messages that are sent at once.
@@ -94,12 +96,17 @@ impl Scenario {
     }
 
     /// The waits that a contender can have in this scenario.
-    pub(crate) fn waits(&self, id: ContenderId) -> &'static [Wait] {
-        match self.calls {
+    pub(crate) fn waits(&self, id: ContenderId) -> Vec<Wait> {
+        let mut waits = Vec::from(match self.calls {
             Calls::Blocking => id.waits(),
             Calls::Polled => Wait::POLLING,
             Calls::Own => &[Wait::Own],
+        });
+        let has_two_cores = std::thread::available_parallelism().is_ok_and(|cores| cores.get() > 1);
+        if self.has_two_threads && has_two_cores && waits.contains(&Wait::Spin) {
+            waits.push(Wait::Busy);
         }
+        waits
     }
 
     /// Runs once. Returns the nanoseconds for a message, or those of a latency.

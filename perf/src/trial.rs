@@ -44,7 +44,7 @@ impl Trial {
         let enter = |&id: &ContenderId| {
             let label = format_args!("{}, {}", self.scenario.name, id.name());
             let time = |wait| self.run(id, wait, effort);
-            let waits = Waits::try_each(label, self.scenario.waits(id), effort.tries(), time)?;
+            let waits = Waits::try_each(label, &self.scenario.waits(id), effort.tries(), time)?;
             Ok(Entrant { id, waits })
         };
         [ContenderId::Mainspring].iter().chain(&self.peers).map(enter).collect()

@@ -1,7 +1,6 @@
 //! The journal in a stream, beside bare uses of the same three servers. Each contender connects to its stream's leader.
 
 use std::cell::Cell;
-use std::fs::File;
 use std::io::Write;
 use std::marker::PhantomData;
 use std::path::Path;
@@ -20,7 +19,7 @@ use crate::logs::{
     Log, Ours, Payload, check, index_of, one_by_one_through, record, start_from, stream_through,
 };
 use crate::nats::Cluster;
-use crate::peers::BATCH;
+use crate::peers::{BATCH, zeroed_log};
 use crate::{Result, Row, SINGLE_RECORDS, median_micros, rate};
 
 const SIZE: usize = 64;
@@ -213,9 +212,9 @@ impl Target {
         count: usize,
     ) -> Result<Vec<Duration>> {
         let (client, subject, last) = self.connect().await?;
-        let mut file = File::create(folder.join("log"))?;
         // A block has a header of 32 bytes, and three bytes in front of each record.
         let block = record(0, 32 + batch * (3 + SIZE));
+        let mut file = zeroed_log(folder, count / batch * block.len())?;
         let mut times = Vec::new();
         for last in (last..).take(count / batch) {
             let (began, mut headers) = (Instant::now(), HeaderMap::new());

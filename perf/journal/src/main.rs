@@ -30,11 +30,12 @@ const LOCK: &str = include_str!("../../Cargo.lock");
 
 const METHOD: &str = "Each contender syncs each batch to the same disk. Our messages are arrays, unless a row names \
     another type; the struct has six fields, and stands beside 64 bytes. In a stream, ours is timed from `send` to a \
-    reader's `recv`, with the default capacity; a peer writes 1,024 records at a time, and reads nothing. One record \
-    is timed from `send_stamped` until `wait_for` returns, as a median of 300. Reading opens the log for writing, and \
-    reads 16 or 32 MiB from the page cache; a peer has an entry for each record. JetStream is three servers on \
-    loopback, which share the cores and the disk, and sync always. Its records have 64 bytes; as separate messages, \
-    1,024 are in flight. A mirror fills an empty folder, and the bare consumer stores nothing.";
+    reader's `recv`, with the default capacity; a peer writes 1,024 records at a time, and reads nothing. A bare \
+    log's file is filled with zeros before. One record is timed from `send_stamped` until `wait_for` returns, as a \
+    median of 300. Reading opens the log for writing, and reads 16 or 32 MiB from the page cache; a peer has an entry \
+    for each record. JetStream is three servers on loopback, which share the cores and the disk, and sync always. Its \
+    records have 64 bytes; as separate messages, 1,024 are in flight. A mirror fills an empty folder, and the bare \
+    consumer stores nothing.";
 
 /// The bytes of the records of one stream. They fit into the first file of each log.
 const STREAM_BYTES: usize = 32 << 20;

@@ -1,7 +1,7 @@
 //! The other durable logs.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, Seek, Write};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -17,13 +17,24 @@ use crate::logs::{Log, check, index_of, record, set_index, timed};
 /// The records that a peer writes with one sync. It is the default capacity of a lane.
 pub(crate) const BATCH: usize = 1024;
 
+/// Creates a bare log, and fills so many bytes with zeros. A sync takes longer in a file that grows.
+pub(crate) fn zeroed_log(folder: &Path, bytes: usize) -> Result<File> {
+    const PAGE: [u8; 4096] = [0; _];
+
+    let mut file = File::create(folder.join("log"))?;
+    (0..bytes.div_ceil(PAGE.len())).try_for_each(|_| file.write_all(&PAGE))?;
+    file.sync_all()?;
+    File::open(folder)?.sync_all()?;
+    file.rewind()?;
+    Ok(file)
+}
+
 /// A loop of `write` and `fdatasync`, without frames or sums.
 pub(crate) struct Bare;
 
 impl Log for Bare {
     fn stream(&self, folder: &Path, size: usize, count: usize) -> Result<Duration> {
-        let mut file = File::create(folder.join("log"))?;
-        File::open(folder)?.sync_all()?;
+        let mut file = zeroed_log(folder, size * count)?;
         let mut batch = record(0, size).repeat(BATCH);
         timed(|| {
             for first in (0..count).step_by(BATCH) {

@@ -9,12 +9,15 @@
 //! more threads than cores. This contender uses `try_publish` and polls, with [`waiting`].
 
 use disruptor::{
-    BusySpinWithSpinLoopHint, EventGuard, EventPoller, MultiConsumerBarrier, MultiProducerBarrier,
-    Polling, Producer, SingleProducerBarrier, build_multi_producer, build_single_producer,
+    BusySpinWithSpinLoopHint, EventGuard, EventPoller, MultiConsumerBarrier, MultiProducer,
+    MultiProducerBarrier, Polling, Producer, SingleConsumerBarrier, SingleProducerBarrier,
+    build_multi_producer, build_single_producer,
 };
 
-use super::gateways::{Gateways, Opened, Stamped, Way, as_one_channel, deal};
-use super::{Broadcast, Closed, Diamond, GROUP_SIZE, Group, Pair, Receiver, Sender, waiting};
+use super::gateways::{Gateways, Opened, Stamped, Way, as_one_channel};
+use super::{
+    Broadcast, Closed, Diamond, FanIn, GROUP_SIZE, Group, Pair, Receiver, Sender, waiting,
+};
 use crate::failure::Result;
 use crate::load::Load;
 
@@ -24,7 +27,8 @@ const WAIT: BusySpinWithSpinLoopHint = BusySpinWithSpinLoopHint;
 #[derive(Default)]
 pub(crate) struct Disruptor;
 
-struct Publisher<P>(P);
+#[derive(Clone)]
+pub(crate) struct Publisher<P>(P);
 
 pub(crate) enum Poller {
     Multi(EventPoller<u64, MultiProducerBarrier>),
@@ -39,18 +43,32 @@ impl Pair for Disruptor {
     }
 }
 
-/// Opens the ring for several producers.
-fn shared(capacity: usize, senders: usize) -> (Vec<impl Sender>, Poller) {
-    let (poller, builder) = build_multi_producer(capacity, || 0, WAIT).new_event_poller();
-    let senders = vec![builder.build(); senders].into_iter().map(Publisher).collect();
-    (senders, Poller::Multi(poller))
+/// The ring for several producers.
+impl FanIn for Disruptor {
+    type Sender = Publisher<MultiProducer<u64, SingleConsumerBarrier>>;
+    type Receiver = Poller;
+
+    fn channel(&self, load: &Load) -> Result<(Self::Sender, Poller)> {
+        let builder = build_multi_producer(load.shared_capacity(), || 0, WAIT);
+        let (poller, builder) = builder.new_event_poller();
+        Ok((Publisher(builder.build()), Poller::Multi(poller)))
+    }
+
+    fn new_lane(sender: &Self::Sender) -> Self::Sender {
+        sender.clone()
+    }
+
+    fn share(sender: Self::Sender) -> impl Sender + Clone {
+        sender
+    }
 }
 
 /// The ring for several producers returns the position of each message. A stamp, too, takes its number from a counter
 /// that any other sender could use.
 impl Stamped for Disruptor {
     fn stamped(&self, load: &Load, senders: usize) -> Result<(Vec<impl Sender>, impl Receiver)> {
-        Ok(shared(load.capacity, senders))
+        let (sender, poller) = self.channel(&load.with_senders(1))?;
+        Ok((vec![sender; senders], poller))
     }
 }
 
@@ -65,8 +83,8 @@ impl Gateways for Disruptor {
         channels: usize,
         _: Way,
     ) -> Opened<impl Sender, Poller> {
-        let (senders, poller) = shared(as_one_channel(load, channels).shared_capacity(), gateways);
-        Ok((deal(senders.into_iter(), gateways), poller))
+        let (sender, poller) = self.channel(&as_one_channel(load, channels))?;
+        Ok((vec![vec![sender]; gateways], poller))
     }
 }
 

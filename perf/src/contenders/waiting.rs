@@ -32,6 +32,8 @@ pub(crate) enum Wait {
     Spin = 2,
     /// The thread pauses between its polls, which leaves the cache lines to the other end, and then yields.
     Pause = 3,
+    /// The thread polls for many milliseconds. That needs a core for each thread.
+    Busy = 4,
 }
 
 impl Wait {
@@ -51,7 +53,8 @@ impl Wait {
             0 => Self::Own,
             1 => Self::Yield,
             2 => Self::Spin,
-            _ => Self::Pause,
+            3 => Self::Pause,
+            _ => Self::Busy,
         }
     }
 
@@ -62,6 +65,7 @@ impl Wait {
             Self::Own | Self::Yield => 0,
             Self::Spin => 128,
             Self::Pause => 16,
+            Self::Busy => 1 << 20,
         }
     }
 }

@@ -42,7 +42,7 @@ macro_rules! runs {
 /// A quantile of the latency, at so many million messages a second. All rates take the same time.
 macro_rules! latency {
     ($name:literal, $quantile:literal, $rate:literal) => {
-        threads($name, (30_000.0 * $rate) as u64, "that quantile of the latency, at so many million messages a second",
+        two_threads($name, (30_000.0 * $rate) as u64, "that quantile of the latency, at so many million messages a second",
             runs!(under_load($quantile, $rate): Crossbeam Rtrb Disruptor Crossfire Rapidfire))
     };
 }
@@ -50,19 +50,20 @@ macro_rules! latency {
 #[rustfmt::skip]
 pub(crate) static ALL: &[Scenario] = &[
     // Streams between threads.
-    threads("one-to-one", 2_000_000, "one sender, one receiver",
+    two_threads("one-to-one", 2_000_000, "one sender, one receiver",
         runs!(pairs(1): Crossbeam Rtrb RtrbChunks Disruptor Crossfire Rapidfire)),
     batches("one-to-one-batches", 2_000_000, "in batches of 32",
         runs!(pairs(1): Crossbeam Rtrb Disruptor Crossfire Rapidfire)),
     threads("four-to-one", 2_000_000, "four senders, one receiver",
-        runs!(many_to_one(4, Lanes): Crossbeam Crossfire Rapidfire Fanring)),
-    batches("four-to-one-batches", 2_000_000, "in batches of 32", runs!(many_to_one(4, Lanes): Crossbeam)),
+        runs!(many_to_one(4, Lanes): Crossbeam Disruptor Crossfire Rapidfire Fanring)),
+    batches("four-to-one-batches", 2_000_000, "in batches of 32",
+        runs!(many_to_one(4, Lanes): Crossbeam Disruptor)),
     threads("four-shared-to-one", 1_000_000, "four threads share a `SharedSender`",
-        runs!(many_to_one(4, Shared): Crossbeam Crossfire)),
+        runs!(many_to_one(4, Shared): Crossbeam Disruptor Crossfire)),
     threads("work-queue", 1_000_000, "four senders; four threads share a `SharedReceiver`",
         runs!(work_queue(): Crossbeam Fanring)),
     threads("four-pairs", 2_000_000, "four senders, each with its own receiver",
-        runs!(pairs(4): Crossbeam Disruptor Crossfire Rapidfire)),
+        runs!(pairs(4): Crossbeam Rtrb Disruptor Crossfire Rapidfire)),
     batches("four-pairs-batches", 2_000_000, "in batches of 32",
         runs!(pairs(4): Disruptor Crossfire Rapidfire)),
     threads("random", 2_000_000, "four outboxes to four receivers at random", runs!(random(): Crossbeam)),
@@ -99,7 +100,7 @@ pub(crate) static ALL: &[Scenario] = &[
     alone("empty-poll", 2_000_000, "a `try_recv` that finds nothing", runs!(empty_poll(): Crossbeam)),
     polled("polled-stream", 2_000_000, "a stream by `try_send` and `try_recv`",
         runs!(polled_stream(): Crossbeam Rtrb Crossfire)),
-    polled("polled-trip", 125_000, "a round trip by `try_recv`", runs!(polled_trip(): Crossbeam)),
+    polled("polled-trip", 125_000, "a round trip by `try_recv`", runs!(polled_trip(): Crossbeam Rtrb)),
     alone("channels-10", 600_000, "one thread visits so many channels of 16 slots in turn",
         runs!(channels(10): Crossbeam)),
     alone("channels-10000", 600_000, "one thread visits so many channels of 16 slots in turn",
@@ -129,7 +130,8 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(gateways(1, 2, Way::Plain, Batches): Select Disruptor)),
     threads("hello-watched", 200_000, "with a progress for each input, as in a journal",
         runs!(gateways(1, 2, Way::Watched, Singles): Select)),
-    threads("hello-stamped", 200_000, "by `send_stamped`", runs!(gateways(1, 2, Way::Own, Singles): Select)),
+    threads("hello-stamped", 200_000, "by `send_stamped`",
+        runs!(gateways(1, 2, Way::Own, Singles): Select Disruptor)),
     threads("hello-mixed", 200_000, "by `send_stamped` on one channel, and `send` on the other",
         runs!(gateways(1, 2, Way::Mixed, Singles): Select)),
     threads("hello-shared", 200_000, "by `send_stamped` of `SharedSender`s; the peer counts under a mutex",
@@ -144,7 +146,7 @@ pub(crate) static ALL: &[Scenario] = &[
     alone("stamped-crowd", 100_000, "1,000 senders stamp one message each", runs!(stamped_crowd(1000): Plain)),
 
     // Latencies.
-    threads("ping-pong", 125_000, "a round trip, both threads awake",
+    two_threads("ping-pong", 125_000, "a round trip, both threads awake",
         runs!(ping_pong(): Thread Crossbeam Rtrb Disruptor Crossfire Rapidfire)),
     sleeping("ping-pong-parked", 500, "one way to a parked receiver",
         runs!(ping_pong_parked(): Crossbeam Crossfire Rapidfire)),
@@ -210,7 +212,26 @@ pub(crate) static ALL: &[Scenario] = &[
 
 /// A scenario with several threads, which send one by one.
 const fn threads(name: &'static str, messages: u64, about: &'static str, runs: Runs) -> Scenario {
-    Scenario { name, about, has_threads: true, messages, batch: 1, calls: Calls::Blocking, runs }
+    Scenario {
+        name,
+        about,
+        has_threads: true,
+        has_two_threads: false,
+        messages,
+        batch: 1,
+        calls: Calls::Blocking,
+        runs,
+    }
+}
+
+/// A scenario with two threads, which send one by one.
+const fn two_threads(
+    name: &'static str,
+    messages: u64,
+    about: &'static str,
+    runs: Runs,
+) -> Scenario {
+    Scenario { has_two_threads: true, ..threads(name, messages, about, runs) }
 }
 
 /// A scenario with several threads, which send batches.
@@ -218,9 +239,9 @@ const fn batches(name: &'static str, messages: u64, about: &'static str, runs: R
     Scenario { batch: 32, ..threads(name, messages, about, runs) }
 }
 
-/// A scenario with several threads, which use only the calls that do not block.
+/// A scenario with two threads, which use only the calls that do not block.
 const fn polled(name: &'static str, messages: u64, about: &'static str, runs: Runs) -> Scenario {
-    Scenario { calls: Calls::Polled, ..threads(name, messages, about, runs) }
+    Scenario { calls: Calls::Polled, ..two_threads(name, messages, about, runs) }
 }
 
 /// A scenario with several threads, in which no contender may spin: it has tasks, or measures a wake-up.
