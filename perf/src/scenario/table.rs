@@ -42,7 +42,8 @@ macro_rules! runs {
 /// A quantile of the latency, at so many million messages a second. All rates take the same time.
 macro_rules! latency {
     ($name:literal, $quantile:literal, $rate:literal) => {
-        two_threads($name, (30_000.0 * $rate) as u64, "that quantile of the latency, at so many million messages a second",
+        two_threads($name, (30_000.0 * $rate) as u64,
+            "that quantile of the latency, at so many million messages a second",
             runs!(under_load($quantile, $rate): Crossbeam Rtrb Disruptor Crossfire Rapidfire))
     };
 }
