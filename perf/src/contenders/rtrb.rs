@@ -1,8 +1,9 @@
 //! rtrb: a ring for exactly one sender and one receiver, without an order across rings and without
 //! blocking calls. It is the usual choice for a single pair.
 //!
-//! Batches write and read chunks of all available slots. Both ends poll with [`waiting`]. A user can read a stream by
-//! `pop` or in chunks, and either can be the faster way. So each is a contender.
+//! A batch is written as one chunk, and a chunk that is read has all available messages. Both ends poll with
+//! [`waiting`]. A user can read a stream by `pop` or in chunks, and either can be the faster way. So each is a
+//! contender.
 
 use rtrb::{Consumer, Producer, RingBuffer};
 
@@ -65,19 +66,18 @@ impl<T: Message + Copy> Sender<T> for Producer<T> {
         self.push(value).is_ok()
     }
 
+    /// Writes one chunk, so `values` must know its exact length. `slots` would read the consumer's position each time.
     #[inline(always)]
-    fn send_batch(&mut self, values: impl Iterator<Item = T>) -> Result<(), Closed> {
-        let mut values = values.peekable();
-        while values.peek().is_some() {
-            let wanted = values.size_hint().0.max(1);
-            let chunk = waiting::spin_until(|| match self.slots().min(wanted) {
-                0 => self.is_abandoned().then_some(Err(Closed)),
-                slots => Some(Ok(slots)),
-            })?;
-            let chunk = self.write_chunk_uninit(chunk).map_err(|_| Closed)?;
-            chunk.fill_from_iter(values.by_ref());
-        }
-        Ok(())
+    fn send_batch(&mut self, mut values: impl Iterator<Item = T>) -> Result<(), Closed> {
+        let (count, exactly) = values.size_hint();
+        debug_assert_eq!(Some(count), exactly);
+        waiting::spin_until(|| {
+            if let Ok(chunk) = self.write_chunk_uninit(count) {
+                chunk.fill_from_iter(values.by_ref());
+                return Some(Ok(()));
+            }
+            self.is_abandoned().then_some(Err(Closed))
+        })
     }
 }
 
