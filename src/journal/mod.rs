@@ -28,7 +28,7 @@
     Journal::wait_for_range, Json, Json::skipping, Postcard, RECORD_BYTES_MAX, Raw, Reader::into_async,
     Reader::limit_backlog, Reader::name, Reader::open, Reader::open_at, Reader::recv, Reader::recv_by, Reader::retire,
     Reader::try_recv, Record::Gap, Record::Tick, Shape::to_json, Stats, Timers, check, copy, cut, latest_snapshot,
-    prune, seq_before, snapshot_at,
+    prune, restore, seq_before, snapshot_at,
 ))]
 #![cfg_attr(doc, doc = include_str!("../../docs/journal.md"))]
 
@@ -56,8 +56,8 @@ pub use builder::Builder;
 pub use entry::{Entry, RECORD_BYTES_MAX, Record, Schema};
 pub use error::{Error, StreamRefusal};
 pub use files::{
-    Copied, Cut, Repair, Report, SegmentReport, check, copy, cut, latest_snapshot, prune,
-    seq_before, seq_before_last, snapshot_at,
+    Copied, Cut, Repair, Report, RestorePoint, Restored, SegmentReport, check, copy, cut,
+    latest_snapshot, prune, restore, seq_before, seq_before_last, snapshot_at,
 };
 #[doc(hidden)] // for tests
 pub use files::{Disk, DiskFile, Folder, Writes};

@@ -4,6 +4,7 @@
 
 mod any_shape;
 mod backlogs;
+mod backups;
 mod copies;
 mod crashes;
 mod damage;

@@ -27,6 +27,7 @@ mod support;
 #[path = "../durable/upgraded.rs"]
 mod upgraded;
 
+mod backups;
 mod crashes;
 mod decoding;
 mod durable;

@@ -110,7 +110,7 @@ pub enum Error {
         /// The lowest number after which a reader can begin.
         first: Seq,
     },
-    /// The number that was given lies beyond the last record.
+    /// The number or the time that was given lies beyond the last record.
     Ahead {
         /// The number of the last record.
         last: Seq,
@@ -213,6 +213,16 @@ pub enum Error {
     },
     /// Only a reader from [`Journal::read_after`](super::Journal::read_after) can hold the writer back.
     NoWriter,
+    /// The target of a [`restore`](super::restore) has a journal, or is the copy of a NATS stream.
+    Occupied {
+        /// The directory.
+        folder: PathBuf,
+    },
+    /// The point of a [`restore`](super::restore) lies before the kept history, so no program could recover there.
+    BeforeHistory {
+        /// The lowest number up to which the backup can be restored. None if it has no usable snapshot.
+        earliest: Option<Seq>,
+    },
 }
 
 /// Returns damage as the inner error, and each other error as the outer one.
@@ -370,6 +380,18 @@ impl fmt::Display for Error {
             Self::NoWriter => f.write_str(
                 "only a reader from `Journal::read_after` can limit its backlog: the writer of any \
                  other reader may be in another process",
+            ),
+            Self::Occupied { folder } => write!(
+                f,
+                "{folder:?} has a journal already; move it away, or restore into a new directory"
+            ),
+            Self::BeforeHistory { earliest: Some(earliest) } => write!(
+                f,
+                "the backup's history begins later: the earliest state that it can restore is that of number \
+                 {earliest}. An older backup may reach further"
+            ),
+            Self::BeforeHistory { earliest: None } => f.write_str(
+                "the backup has no snapshot from which its records go on, so no state can be restored",
             ),
             Self::Stream { stream, reason } if stream.is_empty() => {
                 write!(f, "cannot use the NATS stream: {reason}")

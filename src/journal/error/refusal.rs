@@ -62,17 +62,19 @@ pub enum StreamRefusal {
     /// TLS has failed. The text names the cause and the remedy.
     #[error("TLS has failed: {0}")]
     Tls(String),
-    /// This directory has another journal than the stream.
+    /// This directory has another journal than the stream. A [restore](crate::journal::restore) makes a new journal.
     #[error(
-        "{0:?} has another journal; check the URL and the directory. To go on with that directory's records, create \
-         a stream from it. To follow this stream, choose another directory"
+        "{0:?} has another journal; check the URL and the directory, and whether one of the two was restored from a \
+         backup. To go on with that directory's records, create a stream from it with `mainspring journal create`. \
+         To follow this stream, choose another directory"
     )]
     ForeignFolder(PathBuf),
-    /// The stream was created with an empty journal, and this directory has the records of another one.
+    /// The stream was created with an empty journal, and this directory has another one with records, as after a
+    /// restore.
     #[error(
-        "it was created with an empty journal, and so lacks the records of {0:?}. Keep that directory. If it and \
-         the URL are the right ones, run `mainspring journal create` on it, with another name for the stream. \
-         Delete this stream only if it has no records of its own"
+        "it was created with an empty journal, and {0:?} has the records of another one, or of a restored backup. \
+         Keep that directory. If it and the URL are the right ones, run `mainspring journal create` on it, with \
+         another name for the stream. Delete this stream only if it has no records that you need"
     )]
     CreatedEmpty(PathBuf),
     /// This directory was never a copy of the stream, and ends in the part that is pruned. So it cannot be compared.

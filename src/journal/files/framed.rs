@@ -44,6 +44,23 @@ impl Framed {
         })
     }
 
+    /// Checks an open file, and writes its content into an empty file of the journal with `new_id`.
+    pub(super) fn copy(self, from: &File, id: Id, to: &File, new_id: Id) -> Result {
+        let (front, mut sum) = (self.frame().encode(), Sum::new(new_id));
+        to.take_access_of(from)?;
+        sum.add(&front);
+        let mut written = to.write(0, &front);
+        let mut offset = front.len() as u64;
+        self.scan(from, id, |piece| {
+            if written.is_ok() {
+                written = to.write(offset, piece);
+            }
+            sum.add(piece);
+            offset += piece.len() as u64;
+        })?;
+        written.and_then(|()| to.write(offset, &sum.encode()))
+    }
+
     /// Returns the content. None if the file does not exist.
     pub(super) fn read(self, folder: &Folder, id: Id) -> Result<Option<Vec<u8>>> {
         let Some(file) = folder.open_file(&self.name())? else { return Ok(None) };

@@ -32,7 +32,7 @@
 //! | `recovery` | telling a torn tail from damage, and opening for writing |
 //! | `trial` | whether a writer's type can read what is stored |
 //! | `snapshots` | saving, loading and pruning |
-//! | `tools/` | checking, repairing and copying a whole journal |
+//! | `tools/` | checking, repairing, copying and restoring a whole journal |
 //! | `mirrored/` | a folder as the copy of a stream |
 
 mod appender;
@@ -66,7 +66,9 @@ pub(super) use recovery::Recovered;
 pub use search::{seq_before, seq_before_last};
 pub(super) use shape_in_use::ShapeInUse;
 pub use snapshots::{latest_snapshot, prune, snapshot_at};
-pub use tools::{Copied, Cut, Repair, Report, SegmentReport, check, copy, cut};
+pub use tools::{
+    Copied, Cut, Repair, Report, RestorePoint, Restored, SegmentReport, check, copy, cut, restore,
+};
 #[cfg(feature = "jetstream")]
 pub(super) use upstream::Change;
 pub(super) use upstream::Upstream;

@@ -44,6 +44,9 @@ pub struct Copied {
 /// read again and checked. It keeps what the original prunes later, until it is [pruned](crate::journal::prune) itself.
 /// If the original has pruned records that the copy never got, the older files are [moved aside](super::cut()).
 ///
+/// To go back to a backup, call [`restore`](super::restore()). A copy is the same journal as its original, so a NATS
+/// stream would fill it up to the present again.
+///
 /// `progress` gets the bytes that were copied, and about how many there are to copy.
 ///
 /// # Errors
@@ -69,13 +72,20 @@ pub fn copy(
     }
     let (source, target) = (Folder::at(from)?, Folder::at(to)?);
     source.list_journal()?;
-    if let (false, Ok(like)) = (to.exists(), from.metadata()) {
+    make_like(&target, &source)?;
+    source.copy_to(&target, &mut progress)
+}
+
+/// Creates a directory of the file system with the owner and the permissions of another one, unless it exists.
+pub(super) fn make_like(target: &Folder, source: &Folder) -> Result {
+    let to = target.path();
+    if let (false, Ok(like)) = (to.exists(), source.path().metadata()) {
         target.make()?;
         // Only some users may set an owner, and some file systems have neither.
         chown(to, Some(like.uid()), Some(like.gid())).ok();
         fs::set_permissions(to, fs::Permissions::from_mode(like.mode() | 0o700)).ok();
     }
-    source.copy_to(&target, &mut progress)
+    Ok(())
 }
 
 impl Folder {
