@@ -1,7 +1,8 @@
-//! `mainspring journal`: `append`, `cat`, `snapshot`, `check`, `copy` and `prune`.
+//! `mainspring journal`: `append`, `cat`, `snapshot`, `check`, `copy`, `restore` and `prune`.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::UNIX_EPOCH;
@@ -414,12 +415,60 @@ fn an_operator_copies_prunes_and_is_told_what_helps() {
 }
 
 #[test]
+fn an_operator_restores_up_to_a_number_or_a_time_and_is_told_why_not() {
+    let root = tempfile::tempdir().unwrap();
+    let path = |name: &str| root.path().join(name);
+    let restore = |words: &str, code: i32| {
+        let mut command = Command::new(PROGRAM);
+        command.current_dir(&root).args(["journal", "restore"]).args(words.split(' '));
+        let Output { status, stderr, .. } = command.output().unwrap();
+        let said = String::from_utf8(stderr).unwrap();
+        assert_eq!(status.code(), Some(code), "{words}: {said}");
+        said
+    };
+    let lines = |name: &str| run(&path(name), "cat", b"", 0).0;
+    run(&path("book"), "append", b"a\nb\nc\n", 0);
+    run(&path("book"), "append", b"d\n", 0);
+    fs::set_permissions(path("book"), fs::Permissions::from_mode(0o750)).unwrap();
+    let (printed, _) = run(&path("book"), "cat --json --last 1", b"", 0);
+    let last: Value = serde_json::from_slice(&printed).unwrap();
+    let time = last["time"].as_str().unwrap();
+
+    assert_eq!(
+        restore("book all", 0),
+        format!("restored: the journal ends at number 4 of {time}\n")
+    );
+    assert_eq!(restore("book two --up-to 2 --quiet", 0), "");
+    restore(&format!("book three --before {time}"), 0);
+    run(&path("two"), "append", b"x\n", 0);
+    assert_eq!(
+        ["all", "two", "three"].map(lines),
+        [&b"a\nb\nc\nd\n"[..], b"a\nb\nx\n", b"a\nb\nc\n"]
+    );
+    assert_eq!(path("all").metadata().unwrap().permissions().mode() & 0o777, 0o750);
+
+    for (words, code, cause) in [
+        ("book two", 1, "has a journal already"),
+        ("book book", 1, "has a journal already"),
+        ("absent new", 1, "there is no journal"),
+        ("book new --up-to 5", 1, "the backup ends earlier, at number 4"),
+        ("book new --before 2500-01-01T00:00Z", 1, "the backup ends earlier, at number 4"),
+        ("book new --before 5000", 2, "give a time"),
+        ("book new --up-to 1 --before 1h", 2, "cannot be used with"),
+    ] {
+        let said = restore(words, code);
+        assert!(said.contains(cause) && !path("new").exists(), "{words}: {said}");
+    }
+}
+
+#[test]
 fn each_subcommand_has_a_manual_page() {
     for (name, option) in [
         ("append", "segment"),
         ("cat", "follow"),
         ("check", "cut"),
         ("copy", "quiet"),
+        ("restore", "before"),
         ("prune", "up"),
     ] {
         let output = Command::new(PROGRAM).args(["man", "journal", name]).output().unwrap();

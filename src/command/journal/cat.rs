@@ -58,7 +58,7 @@ pub(super) struct Args {
     decode: bool,
 }
 
-fn when(text: &str) -> Result<SystemTime, &'static str> {
+pub(super) fn when(text: &str) -> Result<SystemTime, &'static str> {
     // Only these times can be stored, and printed.
     let last = UNIX_EPOCH + Duration::from_nanos(u64::MAX);
     Ok(point_in_time(text, SystemTime::now(), &TimeZone::system())?.clamp(UNIX_EPOCH, last))

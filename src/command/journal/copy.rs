@@ -32,8 +32,10 @@ pub(super) struct Args {
 
 const AFTER_HELP: &str = "\
 Examples:
-  mainspring journal copy book backup/book                       back up
-  mv book book.old && mainspring journal copy backup/book book   restore a stopped service
+  mainspring journal copy book backup/book
+
+To go back to a backup, use `mainspring journal restore`. A copy is the same journal as its
+original, so a NATS stream would fill it up to the present again.
 
 It deletes nothing: `mainspring journal prune` frees the space of a copy, too. If the journal has
 pruned records that the copy never got, the older files of the copy get .cut-1 behind their names.

@@ -32,6 +32,8 @@ pub(crate) enum Error {
     NotCut(journal::Error),
     /// `copy` cannot continue the journal that its target has, for this reason.
     OtherCopy(&'static str),
+    /// `restore` was given a point after the backup's last record, which has this number.
+    ShortBackup(Seq),
     /// The file of this option is unreadable. Its name is not shown, since it may be the secret itself.
     SecretFile(&'static str, io::Error),
     /// `create --max-bytes` has found no room. The text is the servers'.
@@ -137,6 +139,10 @@ impl fmt::Display for Error {
             Self::OtherCopy(cause) => {
                 write!(f, "{cause}. Check the order of FROM and TO, or copy into a new directory")
             }
+            Self::ShortBackup(last) => write!(
+                f,
+                "the backup ends earlier, at number {last}. Without --up-to and --before, all of it is restored"
+            ),
             Self::Cut(Repair::Useless, _) => write!(f, "the damage is moved aside, but {RESTORE}"),
             Self::Cut(_, last) => {
                 write!(f, "the journal was damaged; it is intact now, and ends at number {last}")

@@ -1,10 +1,10 @@
-//! `mainspring journal`: stores lines in a journal, and prints, checks, copies, prunes or mirrors any journal.
+//! `mainspring journal`: stores lines, and prints, checks, copies, restores, prunes or mirrors any journal.
 //!
 //! | file | has |
 //! |---|---|
 //! | `error.rs` | why a subcommand fails |
 //! | `output.rs` | what they show in the same way |
-//! | `append.rs`, `cat.rs`, `check.rs`, `copy.rs`, `prune.rs`, `snapshot.rs` | one subcommand each |
+//! | `append.rs`, `cat.rs`, `check.rs`, `copy.rs`, `prune.rs`, `restore.rs`, `snapshot.rs` | one subcommand each |
 //! | `stream.rs` | the options for a stream, and the wait for a mirror |
 //! | `create.rs`, `mirror.rs`, `status.rs` | the subcommands for a stream |
 //! | `monitor.rs` | a server's settings, from its monitoring address |
@@ -19,6 +19,7 @@ mod mirror;
 mod monitor;
 mod output;
 mod prune;
+mod restore;
 mod snapshot;
 mod status;
 mod stream;
@@ -32,7 +33,7 @@ pub(super) use error::Error;
 /// The schema of the journals that `append` writes. Each message is a line without its line feed.
 const LINES: &str = "lines/1";
 
-/// Store lines on disk in one order; print, follow, check, back up, prune or mirror a journal.
+/// Store lines on disk in one order; print, follow, check, back up, restore, prune or mirror a journal.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
@@ -47,6 +48,7 @@ enum Action {
     Snapshot(snapshot::Args),
     Check(check::Args),
     Copy(copy::Args),
+    Restore(restore::Args),
     Prune(prune::Args),
     Create(create::Args),
     Mirror(mirror::Args),
@@ -59,6 +61,7 @@ Examples:
   mainspring journal cat numbers --after 990       print the last ten again
   mainspring journal check numbers                 read everything, and report damage
   mainspring journal copy numbers backup           back it up, also beside a writer
+  mainspring journal restore backup restored       go back to it; `restore --help` has the steps
   mainspring journal create nats://a,b,c/n numbers move it into NATS JetStream, for standbys";
 
 pub(super) fn run(args: &Args) -> Result<(), Error> {
@@ -70,6 +73,7 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
         Action::Snapshot(args) => snapshot::run(args),
         Action::Check(args) => check::run(args),
         Action::Copy(args) => copy::run(args),
+        Action::Restore(args) => restore::run(args),
         Action::Prune(args) => prune::run(args),
         Action::Create(args) => create::run(args),
         Action::Mirror(args) => mirror::run(args),

@@ -104,6 +104,22 @@ fn lines_go_into_a_stream_from_writer_to_standby_and_out_again() {
 }
 
 #[test]
+fn the_steps_for_a_restore_work_beside_a_stream() {
+    let Some(site) = Site::start("") else { return };
+    site.run("append old", "1\n", 0);
+    site.run("create URL old --replicas 1", "", 0);
+    site.run("append old --stream URL", "2\nmistake\n", 0);
+    site.run("restore old a --up-to 2", "", 0);
+    assert!(site.run("append a --stream URL", "", 1).contains("mainspring journal create"));
+
+    site.run("create URL-new a --replicas 1", "", 0);
+    assert!(site.run("mirror URL-new old --once", "", 1).contains("choose another directory"));
+    site.run("append b --stream URL-new", "3\n", 0);
+    site.run("mirror URL-new a --once", "", 0);
+    assert_eq!(site.run("cat a", "", 0), "1\n2\n3\n");
+}
+
+#[test]
 fn a_mirror_needs_the_same_memory_for_a_journal_of_ten_times_the_size() {
     let Some(site) = Site::start("") else { return };
     let [small, large] = [16, 160].map(|megabytes: usize| {
