@@ -15,8 +15,9 @@ use super::{Closed, Receiver, Sender};
 use crate::failure::Result;
 use crate::progress;
 
-/// Yields before a thread that can sleep does so.
-const YIELDS: u32 = 16;
+/// Yields before a thread that can sleep does so. They outlast a short stall of the other end, which would otherwise
+/// have to wake this one.
+const YIELDS: u32 = 1024;
 
 /// The discriminant of the current [`Wait`]. A process has one run at a time, so the ends need not carry it.
 static CURRENT: AtomicUsize = AtomicUsize::new(Wait::Own as usize);

@@ -15,6 +15,9 @@ use crate::thread_group::ThreadGroup;
 /// The message that is sent before the start.
 pub(super) const WARM_UP: u64 = 0;
 
+/// The size of the batches in the scenarios that send any.
+pub(super) const BATCH: usize = 32;
+
 /// Measures the time for one message from these senders to this receiver.
 pub(super) fn stream(
     senders: Vec<impl Sender>,
@@ -59,10 +62,17 @@ pub(super) fn send(sender: &mut impl Sender, values: Range<u64>, batch: usize) -
         for value in values {
             sender.send(value)?;
         }
-    } else {
-        for values in batches(values, batch) {
-            sender.send_batch(values)?;
-        }
+        return Ok(());
+    }
+
+    // A program knows the size of its batches, so the compiler unrolls their loops.
+    let Range { mut start, end } = values;
+    while batch == BATCH && end - start >= BATCH as u64 {
+        sender.send_batch((0..BATCH).map(|nth| start + nth as u64))?;
+        start += BATCH as u64;
+    }
+    for values in batches(start..end, batch) {
+        sender.send_batch(values)?;
     }
     Ok(())
 }

@@ -237,7 +237,7 @@ const fn two_threads(
 
 /// A scenario with several threads, which send batches.
 const fn batches(name: &'static str, messages: u64, about: &'static str, runs: Runs) -> Scenario {
-    Scenario { batch: 32, ..threads(name, messages, about, runs) }
+    Scenario { batch: super::flow::BATCH, ..threads(name, messages, about, runs) }
 }
 
 /// A scenario with two threads, which use only the calls that do not block.
