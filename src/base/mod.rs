@@ -8,6 +8,7 @@
 //! | `log` | events for the crate `tracing` |
 //! | `metrics` | families and samples for Prometheus |
 //! | `origin` | the origins of web pages |
+//! | `serde_arc` | an `Arc` as serde's value |
 //! | `tls` | certificates in PEM form, and the algorithms of TLS |
 //! | `varint` | numbers on the wire, seven bits a byte |
 
@@ -22,6 +23,8 @@ pub(crate) mod metrics;
 #[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
 #[clippy::msrv = "1.100"]
 pub(crate) mod origin;
+#[cfg(feature = "serde")]
+pub(crate) mod serde_arc;
 #[cfg(any(
     all(feature = "jetstream", unix),
     feature = "net",

@@ -3,9 +3,11 @@
 //! It ignores the order within collections, because two equal `HashSet`s differ in it. Journals store digests, so
 //! `docs/internals/wire.md` fixes the hash.
 
+use std::collections::BTreeSet;
 use std::mem::{discriminant, take};
 
 use serde::Serialize;
+use smallvec::SmallVec;
 
 use super::error::{Result, catching};
 use super::survey::{Survey, Trial};
@@ -25,7 +27,7 @@ pub(crate) fn mix(hash: u64, word: u64) -> u64 {
 #[derive(Default)]
 struct Digester {
     level: Level,
-    outer: Vec<Level>,
+    outer: SmallVec<[Level; 4]>,
 }
 
 /// The whole value, or an array or map in it.
@@ -63,7 +65,7 @@ impl Digester {
                 let inner = std::mem::replace(&mut self.level, outer);
                 self.words([inner.sum, inner.hash]);
             }
-            Token::Sequence(_) | Token::Last(_) => {}
+            Token::Sequence(_) | Token::Entries(_) | Token::Last(_) => {}
         }
     }
 
@@ -93,8 +95,6 @@ impl Digester {
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Counting {
     OnlyData,
-    /// The names of Rust's types.
-    TypeNames,
     /// The order within a `Vec`, a `VecDeque` or a slice.
     OrderOfLists,
 }
@@ -105,8 +105,8 @@ pub(crate) fn digest<T: Serialize>(value: &T, counting: Counting) -> Result<u64>
     const NAN: Number = Number::Float(0x7ff8 << 48);
 
     let mut digester = Digester::default();
-    tokenize(value, &mut |token| match token {
-        Token::Type(_) if counting != Counting::TypeNames => {}
+    tokenize(value, |token| match token {
+        Token::Type(_) => {}
         Token::Sequence(of) if counting == Counting::OrderOfLists => {
             digester.level.is_ordered = is_list(of);
         }
@@ -139,19 +139,29 @@ pub(crate) type ReadBack<'a, T> = &'a dyn Fn(&mut Survey) -> Result<T>;
 pub(crate) fn compare<T: Serialize>(original: &T, read: ReadBack<'_, T>) -> Result<Likeness> {
     let mut survey = Survey::default();
     let copy = read(&mut survey)?;
+    compare_copy(original, &copy, survey, read)
+}
 
+/// Compares a value with a copy that `read` has made for this survey.
+pub(crate) fn compare_copy<T: Serialize>(
+    original: &T,
+    copy: &T,
+    survey: Survey,
+    read: ReadBack<'_, T>,
+) -> Result<Likeness> {
     // Two variants of an untagged enum can have the same tokens.
-    if discriminant(original) != discriminant(&copy) {
+    if discriminant(original) != discriminant(copy) {
         return Ok(Likeness::Changed);
     }
-    let (original, copy) = (Summary::of(original)?, Summary::of(&copy)?);
+    let unread = survey.unread.into_inner();
+    let (original, copy) = (Summary::of(original, &unread)?, Summary::of(copy, &unread)?);
     if original.digest != copy.digest {
         return Ok(Likeness::Changed);
     }
 
-    let read = |survey: &mut Survey| catching(|| Summary::of(&read(survey)?));
+    let read = |survey: &mut Survey| catching(|| Summary::of(&read(survey)?, &unread));
     let is_needed = |last: &Last, tuple| needs_filled_fields(last, tuple, &read);
-    Ok(tuples::compare(&original.tuples, &copy.tuples, survey.unfilled.get_mut(), &is_needed))
+    Ok(tuples::compare(&original.tuples, &copy.tuples, &survey.unfilled.into_inner(), &is_needed))
 }
 
 /// Runs the two [trials](super::survey) for a tuple that has written `last`.
@@ -174,12 +184,24 @@ struct Summary {
 }
 
 impl Summary {
-    fn of<T: Serialize>(value: &T) -> Result<Self> {
+    /// The values of the `unread` fields do not count.
+    fn of<T: Serialize>(value: &T, unread: &BTreeSet<String>) -> Result<Self> {
         let mut digester = Digester::default();
         let mut tuples = Vec::new();
-        tokenize(value, &mut |token| match token {
-            Token::Last(last) => note(&mut tuples, *last),
-            token => digester.add(token),
+        // Within the value of such a field: how many of its arrays and maps are open.
+        let mut ignored_levels = None::<usize>;
+        tokenize(value, |token| match (token, ignored_levels) {
+            (Token::Last(last), None) => note(&mut tuples, *last),
+            // After the name of a variant without data, the container can end.
+            (_, None) | (Token::End, Some(0)) => {
+                let is_unread = matches!(token, Token::Name(name) if unread.contains(name));
+                ignored_levels = is_unread.then_some(0);
+                digester.add(token);
+            }
+            (Token::Array | Token::Map, Some(levels)) => ignored_levels = Some(levels + 1),
+            (Token::End, Some(levels)) => ignored_levels = Some(levels - 1).filter(|it| *it > 0),
+            (Token::Type(_) | Token::Some, _) | (_, Some(1..)) => {}
+            (_, Some(0)) => ignored_levels = None,
         })?;
         Ok(Self { digest: digester.level.hash, tuples })
     }

@@ -9,6 +9,15 @@ const REASON_MAX: usize = 500;
 
 pub(crate) type Result<T = (), E = Error> = std::result::Result<T, E>;
 
+/// The error of a [`Codec`](super::named::Codec).
+pub(crate) type AnyError = Box<dyn std::error::Error + Send + Sync>;
+
+/// An encoder has stopped at its limit. The value has at least so many bytes.
+#[derive(Debug, thiserror::Error)]
+#[error("the value has at least {0} bytes")]
+#[cfg(all(feature = "journal", unix))]
+pub(crate) struct Oversize(pub(crate) usize);
+
 /// The error of all serializers and deserializers here. It is a text, because serde's errors are.
 ///
 /// It is one pointer, so that a result with a number fits into two registers.

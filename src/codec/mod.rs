@@ -9,6 +9,7 @@
 //! | `survey`, `observed` | what a reader notes of tuples; how the reader of JSON does that |
 //! | `described/` | a value in CBOR |
 //! | `named` | the trait for codecs, postcard and JSON |
+//! | `stored` | a value that a state machine stores: CBOR, unless only postcard keeps it |
 //! | `skipping` | the fields of a journal's JSON that its type does not know |
 
 pub(crate) mod compact;
@@ -21,6 +22,8 @@ pub(crate) mod named;
 mod observed;
 #[cfg(all(feature = "journal", unix))]
 pub(crate) mod skipping;
+#[cfg(all(feature = "journal", unix))]
+pub(crate) mod stored;
 pub(crate) mod survey;
 pub(crate) mod tokens;
 pub(crate) mod tuples;

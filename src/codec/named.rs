@@ -4,7 +4,7 @@ use super::compact::{self, Fit, Shape};
 #[cfg(all(feature = "journal", unix))]
 use super::compact::{Description, Findings};
 use super::digest::{ReadBack, compare};
-use super::error::{Error, Result};
+use super::error::{AnyError, Error, Result};
 use super::message::Message;
 use super::observed;
 use super::tokens::tokenize;
@@ -12,8 +12,6 @@ use super::tuples::{AMBIGUOUS, Likeness};
 
 pub(crate) const POSTCARD: &str = "postcard";
 pub(crate) const JSON: &str = "json";
-
-pub(crate) type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Turns the messages of a topic or a journal into bytes, and back. [Codecs](crate::manual::codecs) has an example.
 ///
@@ -205,7 +203,7 @@ impl<T: Message> Codec<T> for Json {
 
     fn encode(&self, message: &T, out: &mut Vec<u8>) -> Result<(), AnyError> {
         // The tokenizer limits the depth, and serde_json's writer does not.
-        tokenize(message, &mut |_| {})?;
+        tokenize(message, |_| {})?;
         let start = out.len();
         serde_json::to_writer(&mut *out, message)?;
         let checked = check("JSON", message, &|survey| {

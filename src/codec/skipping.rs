@@ -9,8 +9,9 @@ use std::iter::repeat;
 
 use serde_json::value::RawValue;
 
+use super::error::AnyError;
 use super::message::Message;
-use super::named::{AnyError, Codec, JSON, Json};
+use super::named::{Codec, JSON, Json};
 use super::observed;
 use super::survey::Survey;
 

@@ -7,8 +7,10 @@
 //!    and 0, and has to write as many as before.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
+use fnv::FnvHashMap;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::tuples::{Element, Form, Kind, Unfilled, note};
@@ -22,6 +24,20 @@ pub(crate) struct Survey {
     pub(super) has_refused: Cell<bool>,
     /// The type has ignored a value, or has taken one of any kind, which it may then have ignored.
     pub(super) may_have_ignored: Cell<bool>,
+    /// The fields that the type writes and never reads, as with `skip_deserializing`. Only a strict reading notes them.
+    pub(super) unread: RefCell<BTreeSet<String>>,
+    /// The visitors of the sequences and maps. None unless the caller asks for them.
+    pub(super) collections: Option<RefCell<TypeNames>>,
+}
+
+/// A set of names from [`type_name`](std::any::type_name), by their addresses. A name is long, and comes many times.
+#[derive(Default)]
+pub(crate) struct TypeNames(pub(super) FnvHashMap<usize, &'static str>);
+
+impl TypeNames {
+    pub(super) fn insert(&mut self, name: &'static str) {
+        self.0.insert(name.as_ptr().addr(), name);
+    }
 }
 
 /// What a reading does to each tuple of one type.
@@ -36,6 +52,13 @@ pub(super) enum Trial {
 impl Survey {
     pub(super) fn with_trial(tuple: Form, trial: Trial) -> Self {
         Self { trial: Some((tuple, trial)), ..Self::default() }
+    }
+
+    #[inline]
+    pub(super) fn note_collection<V>(&self) {
+        if let Some(names) = &self.collections {
+            names.borrow_mut().insert(std::any::type_name::<V>());
+        }
     }
 
     /// Gives the elements of a tuple with so many fields to its visitor. A sequence has no fields.

@@ -9,6 +9,7 @@ use super::error::{Error, Result};
 use super::tuples::{Last, Owner};
 
 type Name = &'static str;
+type Sink<'s> = &'s mut dyn FnMut(Token<'_>) -> Result;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Number {
@@ -60,6 +61,8 @@ pub(crate) enum Token<'a> {
     Type(Name),
     /// Follows the beginning of a sequence, with the name of its Rust type. Only the digest uses it.
     Sequence(Name),
+    /// Follows the beginning of a map, with the name of its Rust type. It is no part of the value.
+    Entries(Name),
     /// Ends an element of a collection, whose order may be arbitrary. Only the digest uses it.
     Separator,
     /// Precedes the last element of a tuple. Only a comparison uses it.
@@ -67,13 +70,21 @@ pub(crate) enum Token<'a> {
 }
 
 /// Passes the tokens of a value to `sink`.
-pub(crate) fn tokenize<T: Serialize>(value: &T, sink: &mut dyn FnMut(Token<'_>)) -> Result {
+pub(crate) fn tokenize<T: Serialize>(value: &T, mut sink: impl FnMut(Token<'_>)) -> Result {
+    try_tokenize(value, &mut |token| {
+        sink(token);
+        Ok(())
+    })
+}
+
+/// Passes the tokens of a value to `sink`, until that fails.
+pub(crate) fn try_tokenize<T: Serialize>(value: &T, sink: Sink<'_>) -> Result {
     let (owner, owner_name) = (Owner::of(value), type_name::<T>());
     value.serialize(&mut Tokenizer { sink, depth: Depth::default(), owner, owner_name })
 }
 
 struct Tokenizer<'s> {
-    sink: &'s mut dyn FnMut(Token<'_>),
+    sink: Sink<'s>,
     depth: Depth,
     /// The value whose `Serialize` was called last.
     owner: Owner,
@@ -93,8 +104,7 @@ impl<'s> Tokenizer<'s> {
     }
 
     fn emit(&mut self, tokens: &[Token<'_>]) -> Result {
-        tokens.iter().copied().for_each(&mut *self.sink);
-        Ok(())
+        tokens.iter().copied().try_for_each(&mut *self.sink)
     }
 
     fn open(&mut self, tokens: &[Token<'_>]) -> Result<&mut Self> {
@@ -179,7 +189,8 @@ impl<'t, 's> Serializer for &'t mut Tokenizer<'s> {
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<Self> {
-        self.open(&[Token::Map])
+        let of = self.owner_name;
+        self.open(&[Token::Map, Token::Entries(of)])
     }
 
     fn serialize_tuple(self, len: usize) -> Result<Tuple<'t, 's>> {
@@ -270,12 +281,13 @@ struct Tuple<'t, 's> {
 }
 
 impl Tuple<'_, '_> {
-    fn announce<T: ?Sized>(&mut self, element: &T) {
+    fn announce<T: ?Sized>(&mut self, element: &T) -> Result {
         self.written += 1;
         if self.written == self.len {
             let last = Last::new(&self.owner, self.name, self.len, element);
-            (self.tokenizer.sink)(Token::Last(&last));
+            (self.tokenizer.sink)(Token::Last(&last))?;
         }
+        Ok(())
     }
 }
 
@@ -287,7 +299,7 @@ macro_rules! tuples {
             type Error = Error;
 
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-                self.announce(value);
+                self.announce(value)?;
                 value.serialize(self.tokenizer.at(value))
             }
 

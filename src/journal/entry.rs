@@ -8,8 +8,28 @@ use crate::Seq;
 /// The most bytes of an encoded message: 16 MiB.
 pub const RECORD_BYTES_MAX: usize = 16 << 20;
 
-/// The schema of a state machine's journal begins with this. Its number is the version of the records.
-pub(super) const MACHINE_PREFIX: &str = "durable/1:";
+/// The version of what a state machine stores. The schema of its journal begins with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum MachineFormat {
+    /// That of 0.2.0.
+    First = 1,
+    Second = 2,
+}
+
+impl MachineFormat {
+    pub(super) const NEWEST: Self = Self::Second;
+    pub(super) const ALL: [Self; 2] = [Self::First, Self::Second];
+
+    /// Returns the schema of the journal of a machine.
+    pub(super) fn schema(self, machine: &str) -> String {
+        format!("durable/{}:{machine}", self as u32)
+    }
+
+    /// Returns the format and the machine in the schema of a journal. None for a bare journal.
+    pub(super) fn split(schema: &str) -> Option<(Self, &str)> {
+        Self::ALL.into_iter().find_map(|it| Some((it, schema.strip_prefix(&it.schema(""))?)))
+    }
+}
 
 /// A record with its sequence number and its time. Each reader of a journal gets the same entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +57,17 @@ pub enum Record<T> {
     /// An input has lost so many messages here, or the journal has refused one. The count is 0 if it is unknown, as for
     /// a node that has died, and may have sent nothing.
     Gap(u64),
+}
+
+impl Record<!> {
+    /// Returns this tick or gap as a record of any type.
+    pub(super) fn widen<T>(&self) -> Record<T> {
+        match *self {
+            Self::Message(never) => never,
+            Self::Tick => Record::Tick,
+            Self::Gap(missed) => Record::Gap(missed),
+        }
+    }
 }
 
 /// What the messages of a segment are, and how they are encoded.

@@ -1,6 +1,7 @@
 //! The codec for messages that are bytes already.
 
-use crate::codec::named::{AnyError, Codec};
+use crate::codec::error::AnyError;
+use crate::codec::named::Codec;
 
 /// The codec named `bytes`: a `Vec<u8>` is stored as it is.
 #[derive(Clone, Copy, Debug, Default)]

@@ -169,6 +169,7 @@ impl fmt::Debug for NodeId {
 /// The name alone is the identity: a node that was started again may have another address.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Contact {
+    #[serde(with = "crate::base::serde_arc")]
     pub(super) name: Arc<str>,
     pub(super) address: SocketAddr,
 }

@@ -246,7 +246,7 @@ impl Serialize for ObjectDescriptor {
 
 impl<'de> Deserialize<'de> for ObjectDescriptor {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let unchecked = Self(Arc::deserialize(deserializer)?);
+        let unchecked = Self(String::deserialize(deserializer)?.into());
         Self::from_json_strings(unchecked.tag_texts(), unchecked.json_text())
             .map_err(de::Error::custom)
     }

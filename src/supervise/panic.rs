@@ -29,8 +29,10 @@ thread_local! {
 #[non_exhaustive]
 pub struct Panic {
     /// The first 4 KiB of the message.
+    #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
     pub text: Arc<str>,
     /// File, line and column, if the program has called [`chain_panic_hook`].
+    #[cfg_attr(feature = "serde", serde(default, with = "crate::base::serde_arc::optional"))]
     pub place: Option<Arc<str>>,
 }
 

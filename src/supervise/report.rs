@@ -40,6 +40,7 @@ pub struct Report {
     pub device: DeviceID,
     /// A thin pointer, because each device has space for its report.
     #[cfg_attr(feature = "serde", serde(rename = "name"))]
+    #[cfg_attr(feature = "serde", serde(default, with = "crate::base::serde_arc::optional"))]
     pub(super) summary: Option<Arc<Summary>>,
     /// Why it has ended.
     pub reason: Reason,
@@ -53,6 +54,7 @@ pub struct Report {
 #[derive(Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(transparent))]
 pub(super) struct Summary {
+    #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
     pub(super) name: Arc<str>,
     #[cfg_attr(feature = "serde", serde(skip))]
     pub(super) failures: Vec<ChildFailure>,
@@ -64,6 +66,7 @@ pub(super) struct Summary {
 #[non_exhaustive]
 pub struct ChildFailure {
     /// The names from the supervisor's own child down to this one, with `/` between them.
+    #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
     pub child: Arc<str>,
     /// Why the child has ended.
     pub reason: Reason,
@@ -86,7 +89,7 @@ pub enum Reason {
     ///   child should return any other `std::error::Error` in a `Box<dyn Error>`.
     /// - In all other cases, pass [`Reason::error_with_causes`] to `Device::manage_with`, `part_manage_with` or
     ///   `run_thread_with`. With a function of your own, these methods also take an error without `Display`.
-    Error(Arc<str>),
+    Error(#[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))] Arc<str>),
     /// The work or its destructor panicked.
     Panic(Panic),
     /// The device was dropped, alone or with its unfinished future.
@@ -100,6 +103,7 @@ pub enum Reason {
         /// The monitored device.
         from: DeviceID,
         /// The first cause of the cascade.
+        #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
         cause: Arc<Report>,
     },
     /// The child was not [ready](super::Context::ready) at its deadline, or when it returned.
@@ -107,15 +111,19 @@ pub enum Reason {
     /// The supervisor could not start one of its first children.
     StartFailed {
         /// The name of the child.
+        #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
         child: Arc<str>,
         /// The end of the child.
+        #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
         cause: Arc<Report>,
     },
     /// One more restart would have exceeded the supervisor's [intensity](super::Builder::intensity).
     GaveUp {
         /// The name of the child that was to be restarted.
+        #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
         child: Arc<str>,
         /// The end of the child.
+        #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
         cause: Arc<Report>,
     },
     /// The device is [on another node](crate::supervise#monitors-across-nodes), and its end cannot be learnt any more.
@@ -128,6 +136,7 @@ pub enum Reason {
     /// up to half a second.
     NodeLost {
         /// The name of the device's node.
+        #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
         node: Arc<str>,
     },
     /// Messages still waited in the child's [`Kept`](super::Kept) after an [orderly stop](super::Supervisor::stop).

@@ -486,11 +486,12 @@ fn the_inputs_and_the_snapshots_of_a_machine_are_shown_as_json() {
 
     impl StateMachine for Seats {
         const SCHEMA: &str = "seats/1";
-        type Input = (u32, String);
+        /// Postcard cannot hold the wishes.
+        type Input = (u32, String, Option<Value>);
         type Output = ();
         type Event = ();
 
-        fn apply(&mut self, (seat, customer): (u32, String), _: &mut Context<Self>) {
+        fn apply(&mut self, (seat, customer, _): Self::Input, _: &mut Context<Self>) {
             self.0.insert(seat, customer);
         }
     }
@@ -499,15 +500,20 @@ fn the_inputs_and_the_snapshots_of_a_machine_are_shown_as_json() {
     let show =
         |words| serde_json::from_slice::<Value>(&run(folder.path(), words, b"", 0).0).unwrap();
     assert!(run(folder.path(), "snapshot", b"", 1).1.contains("no snapshot"));
-    Durable::open(&folder, Seats::default).unwrap().call_once("a", (7, "ada".into())).unwrap();
+    let call =
+        |key, input| Durable::open(&folder, Seats::default).unwrap().call_once(key, input).unwrap();
+    call("a", (7, "ada".into(), None));
 
-    let call = show("cat --decode");
-    assert_eq!((&call["key"]["text"], &call["input"]), (&json!("a"), &json!([7, "ada"])));
+    let shown = show("cat --decode");
+    assert_eq!((&shown["key"]["text"], &shown["input"]), (&json!("a"), &json!([7, "ada", null])));
     assert_eq!(
         show("snapshot"),
         json!({"seq": 1, "schema": "seats/1", "keys": 1, "events": 0, "state": {"7": "ada"}})
     );
     assert_eq!(show("snapshot --up-to 0")["state"], json!({}));
+
+    call("b", (8, "bob".into(), Some(json!({"aisle": true}))));
+    assert_eq!(show("cat --decode --last 1")["input"], json!([8, "bob", {"aisle": true}]));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The machine of the tests, in two versions. A test can change its rules from outside, which no real one may allow.
 
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime};
 
 use mainspring::journal::Timers;
@@ -69,7 +69,11 @@ type Hook = Arc<dyn Fn() + Send + Sync>;
 pub(crate) struct Switches {
     /// Is added to the amount 13.
     pub(crate) bonus: i64,
+    /// Is added to each note.
+    pub(crate) signature: &'static str,
     pub(crate) is_mended: bool,
+    /// Whether the state refuses to be serialized.
+    pub(crate) is_unsavable: bool,
     pub(crate) on_apply: Option<Hook>,
     pub(crate) on_save: Option<Hook>,
 }
@@ -96,6 +100,17 @@ impl Rules {
         self.0.map(|index| SWITCHES.lock()[index].clone()).unwrap_or_default()
     }
 
+    /// Has the next saves wait for the test. Returns what tells that one waits, and what lets them go on by its drop.
+    pub(crate) fn hold_saves(self) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
+        let ((entered, entries), (permit, permits)) = (mpsc::channel(), mpsc::channel());
+        let permits = Mutex::new(permits);
+        self.set(|it| {
+            it.on_save =
+                Some(Arc::new(move || _ = entered.send(()).map(|()| permits.lock().recv())))
+        });
+        (entries, permit)
+    }
+
     pub(crate) fn on(self, disk: &Simulated) -> Builder<Bank> {
         disk.folder().durable(move || Bank { rules: self, ..Bank::default() })
     }
@@ -104,6 +119,9 @@ impl Rules {
 impl Serialize for Rules {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         self.get().on_save.inspect(|hook| hook());
+        if self.get().is_unsavable {
+            return Err(serde::ser::Error::custom("as it was told"));
+        }
         self.0.serialize(to)
     }
 }
@@ -136,7 +154,7 @@ impl Bank {
                 0
             }
             Input::Note(note) => {
-                self.notes = vec![note];
+                self.notes = vec![Note(note.0 + switches.signature)];
                 0
             }
         };
@@ -235,7 +253,7 @@ impl StateMachine for Branch {
     }
 
     fn previous() -> Option<Previous<Self>> {
-        Some(Previous::new(|bank: Bank| Self { since: bank.count, bank }))
+        Some(Previous::new(|bank: Bank| Self { since: bank.count, bank }).outputs_by_name())
     }
 }
 

@@ -6,7 +6,7 @@ use mainspring::journal;
 use mainspring::journal::durable::{Durable, Error, Replay};
 
 use crate::bank::{
-    Bank, Branch, Event, Input, LONG, Receipt, Rules, add_all, assert_fails, on, open,
+    Bank, Branch, Event, Input, LONG, Receipt, Rules, add_all, assert_fails, let_pass, on, open,
 };
 use crate::disk::Simulated;
 
@@ -36,6 +36,46 @@ fn a_follower_goes_on_from_its_number_across_restarts_and_reads_an_earlier_time(
         Replay::<Bank>::open(&folder, 4.into()),
         Error::Journal(journal::Error::Ahead { .. })
     );
+}
+
+#[test]
+fn a_follower_finds_no_journal_until_the_first_state_is_saved() {
+    let disk = Simulated::default();
+    let folder = disk.folder();
+    let import = move || {
+        assert_fails!(
+            folder.replay::<Bank>(0.into()),
+            Error::Journal(journal::Error::NoJournal { .. })
+        );
+        assert_fails!(
+            folder.replay_at::<Bank>(SystemTime::now()),
+            Error::Journal(journal::Error::NoJournal { .. })
+        );
+        Bank::default()
+    };
+    let bank = disk.folder().durable(import).open().unwrap();
+    add_all(&bank, [1]);
+
+    disk.put(&disk.names(".snapshot")[0], None);
+    assert_fails!(disk.folder().replay::<Bank>(0.into()), Error::Snapshot { .. });
+}
+
+#[test]
+fn the_present_is_the_newest_state_while_the_journal_is_ahead_of_the_clock() {
+    let disk = Simulated::default();
+    let bank = open(&disk);
+    for seconds in [10, 100] {
+        let_pass(&disk, seconds);
+        add_all(&bank, [1]);
+    }
+    let at = |millis| {
+        let time = SystemTime::UNIX_EPOCH + Duration::from_millis(millis);
+        disk.folder().replay_at::<Bank>(time).unwrap().state().balance
+    };
+    assert_eq!(at(109_500), 1);
+
+    disk.state().nanos = 50_000_000_000;
+    assert_eq!([5_000, 48_000, 49_500, 50_000, 60_000].map(at), [0, 1, 2, 2, 1]);
 }
 
 #[test]

@@ -2,18 +2,22 @@
 
 use std::sync::{Arc, mpsc};
 
-use mainspring::journal::durable::{CallError, Durable};
+use mainspring::journal::durable::{Builder, CallError, Durable};
 use mainspring::{Progress, Sender};
 
 use crate::bank::{Bank, Event, Input, assert_fails, balance, crash, drain, on};
 use crate::disk::{Fault, Simulated, State};
 
 /// A key, and an amount.
-type Job = (&'static str, i64);
+pub(crate) type Job = (&'static str, i64);
 
 fn with_jobs(disk: &Simulated) -> (Durable<Bank>, Sender<Job>, Progress) {
+    open_with_jobs(on(disk))
+}
+
+pub(crate) fn open_with_jobs(builder: Builder<Bank>) -> (Durable<Bank>, Sender<Job>, Progress) {
     let (made, ends) = mpsc::channel();
-    let builder = on(disk).inputs(move |engine, inputs| {
+    let builder = builder.inputs(move |engine, inputs| {
         let (sender, mut jobs) = engine.channel::<Job>();
         made.send((sender, jobs.progress())).unwrap();
         inputs.add_once(jobs, |(key, amount)| (key, Input::Add(amount)));

@@ -162,6 +162,6 @@ fn the_order_of_a_list_makes_another_input_and_no_repeat_gets_a_changed_output()
         lists[index].reverse();
         assert_fails!(call(lists), CallError::KeyReused);
     }
-    assert_fails!(call([[1, 2]; 3]), CallError::Applied);
-    assert_fails!(judge.events_after(0).recv(), Error::Lost { first: 1, last: 1 });
+    assert_fails!(call([[1, 2]; 3]), CallError::Unreadable { cause } if cause.contains("`reason`"));
+    assert_fails!(judge.events_after(0).recv(), Error::Unreadable { number: 1, .. });
 }

@@ -6,11 +6,14 @@
 use std::fs;
 use std::path::Path;
 
-use mainspring::journal::durable::{CallError, Durable, Error, Replay, snapshot_to_json};
-use mainspring::journal::latest_snapshot;
+use mainspring::journal::durable::{
+    CallError, Context, Durable, Error, Previous, Replay, StateMachine, snapshot_to_json,
+};
+use mainspring::journal::{RestorePoint, latest_snapshot};
 
 use crate::bank::{
-    Bank, Branch, Event, Input, Note, Receipt, assert_fails, crash, drain, snapshots,
+    Bank, Branch, Event, Input, Note, Order, Receipt, Slip, assert_fails, crash, drain, let_pass,
+    snapshots,
 };
 use crate::disk::Simulated;
 use crate::upgraded::{self, assert_recovered, assert_timers_fire, disk_with};
@@ -82,12 +85,63 @@ fn what_0_2_0_has_stored_outlasts_a_further_crash_and_a_new_snapshot() {
     let disk = crash(open_branch(&disk), &disk);
     let branch = open_branch(&disk);
     assert_recovered(&branch);
+    // Without a record of this version, 0.2.0 can still start.
     branch.close().unwrap();
-    assert!(snapshots(&disk).last() >= Some(&10));
+    assert_eq!(snapshots(&disk), [0, 2, 4, 6]);
 
-    let branch = open_branch(&disk);
-    assert_recovered(&branch);
-    assert_timers_fire(&branch, &disk);
+    // The first record is a tick. A restart replays both formats, and then has a snapshot of the second.
+    let_pass(&disk, 3600);
+    let mut disk = crash(open_branch(&disk), &disk);
+    for newest in [6, 11] {
+        assert_eq!(snapshots(&disk).pop(), Some(newest));
+        let branch = open_branch(&disk);
+        assert_eq!(branch.call_once("a", Input::Add(5).into()).unwrap().balance, 5);
+        let repaid = [(11, Event::Repaid(2))];
+        assert_eq!(drain(&mut branch.events_after(0)), [&upgraded::events()[..], &repaid].concat());
+        assert_eq!(branch.save().unwrap().get(), 11);
+        assert_eq!((branch.stats().keys, branch.stats().differences), (7, 0));
+        disk = crash(branch, &disk);
+    }
+    let mut copy = disk.folder().replay::<Branch>(9.into()).unwrap();
+    assert_eq!(std::iter::from_fn(|| copy.try_recv().unwrap()).count(), 2);
+    assert_eq!(copy.state().bank.balance, 423);
+}
+
+/// `Branch`, with conversions that show.
+#[derive(serde::Serialize, serde::Deserialize)]
+#[serde(transparent)]
+struct Converting(Branch);
+
+impl StateMachine for Converting {
+    const SCHEMA: &str = Branch::SCHEMA;
+    type Input = Order;
+    type Output = Slip;
+    type Event = Event;
+
+    fn apply(&mut self, _: Order, _: &mut Context<Self>) -> Slip {
+        unreachable!("the test has no record after the snapshot")
+    }
+
+    fn previous() -> Option<Previous<Self>> {
+        let previous = Previous::new(|_: Bank| unreachable!("the snapshot is of this version"));
+        let previous =
+            previous.outputs(|Receipt { count, balance }| Slip { teller: 99, balance, count });
+        Some(previous.events(|_| Event::Missed(None)))
+    }
+}
+
+#[test]
+fn outputs_and_events_that_an_upgrade_under_0_2_0_has_left_are_converted() {
+    let disk = Simulated::default();
+    let up_to = RestorePoint::UpTo(6.into());
+    disk_with(UPGRADED).folder().restore_to(&disk.folder(), up_to, &mut |_, _| {}).unwrap();
+    let branch = disk.folder().durable::<Converting>(|| unreachable!()).open().unwrap();
+
+    let repeat =
+        |key, teller, input| branch.call_once(key, Order { teller, input }).unwrap().teller;
+    assert_eq!((repeat("a", 1, Input::Add(5)), repeat("d", 2, Input::Add(-20))), (99, 2));
+    let events = drain(&mut branch.events_after(3));
+    assert_eq!(events, [(4, Event::Missed(None)), (5, Event::Added(-20)), (6, Event::Added(30))]);
 }
 
 #[test]

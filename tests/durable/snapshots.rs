@@ -1,41 +1,42 @@
-//! Snapshots and pruning need no code, stop no call, and lose nothing.
+//! Snapshots need no code, and lose nothing.
 
 use std::collections::{BTreeMap, HashSet};
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::Duration;
 
 use mainspring::journal::durable::{Context, Error, StateMachine, snapshot_to_json};
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::bank::{
-    Bank, Input, Note, Rules, add_all, assert_fails, balance, crash, let_pass, on, open, snapshots,
+    Input, LONG, Note, Rules, add_all, assert_fails, balance, crash, let_pass, on, open, snapshots,
 };
 use crate::disk::{Fault, Simulated};
 
-/// Has the next saves wait for the test. Returns what tells that one waits, and what lets them go on by its drop.
-fn hold_saves(rules: Rules) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
-    let ((entered, entries), (permit, permits)) = (mpsc::channel(), mpsc::channel());
-    let permits = Mutex::new(permits);
-    rules.set(|it| {
-        it.on_save = Some(Arc::new(move || _ = entered.send(()).map(|()| permits.lock().recv())));
-    });
-    (entries, permit)
-}
-
 #[test]
-fn calls_and_reads_go_on_while_a_snapshot_is_made() {
+fn calls_and_reads_go_on_while_a_large_state_is_saved() {
     let (disk, rules) = (Simulated::default(), Rules::new());
     let bank = rules.on(&disk).snapshot_every(3).open().unwrap();
-    let (entries, permit) = hold_saves(rules);
-    add_all(&bank, [1, 2, 3]);
+    let (entries, permit) = rules.hold_saves();
+    bank.call(Input::Note(Note("x".repeat(300_000)))).unwrap();
+    add_all(&bank, [2, 3]);
     entries.recv().unwrap();
     add_all(&bank, [4, 5]);
-    assert_eq!((balance(&bank), snapshots(&disk)), (15, vec![0]));
+    assert_eq!((balance(&bank), snapshots(&disk)), (14, vec![0]));
 
     drop(permit);
     assert_eq!((bank.save().unwrap().get(), snapshots(&disk)), (5, vec![0, 3, 5]));
-    assert_eq!((bank.stats().snapshots, bank.stats().differences), (2, 0));
+    let stats = bank.stats();
+    assert_eq!((stats.snapshots, stats.reloads, stats.differences), (2, 0, 0));
+}
+
+#[test]
+fn a_small_state_that_is_slow_to_save_is_not_reloaded() {
+    let (disk, rules) = (Simulated::default(), Rules::new());
+    let bank = rules.on(&disk).open().unwrap();
+    add_all(&bank, [1]);
+    rules.set(|it| it.on_save = Some(Arc::new(|| std::thread::sleep(Duration::from_millis(50)))));
+    bank.save().unwrap();
+    assert_eq!((bank.stats().snapshots, bank.stats().reloads), (1, 0));
 }
 
 #[test]
@@ -44,37 +45,13 @@ fn a_snapshot_begins_after_a_day_and_after_many_bytes() {
     for (seconds, input) in [(86_400, Input::Add(1)), (0, large)] {
         let (disk, rules) = (Simulated::default(), Rules::new());
         let bank = rules.on(&disk).history(Duration::MAX, 80_000).open().unwrap();
-        let (entries, _) = hold_saves(rules);
+        let (entries, _) = rules.hold_saves();
         add_all(&bank, [1]);
         let_pass(&disk, seconds);
         bank.call(input).unwrap();
-        entries.recv().unwrap();
-        add_all(&bank, [1]);
-        bank.close().unwrap();
-        assert_eq!(snapshots(&disk), [0, 2, 3]);
+        entries.recv_timeout(LONG).unwrap();
+        assert_eq!((bank.save().unwrap().get(), snapshots(&disk)), (2, vec![0, 2]));
     }
-}
-
-#[test]
-fn the_history_has_its_days_within_its_size_and_two_snapshots() {
-    const DAY: u64 = 86_400;
-    let kept_of = |configure: fn(_) -> mainspring::journal::durable::Builder<Bank>| {
-        let disk = Simulated::default();
-        let bank = configure(on(&disk)).open().unwrap();
-        for _ in 0..12 {
-            let_pass(&disk, DAY + 1);
-            add_all(&bank, [1]);
-            bank.save().unwrap();
-        }
-        let kept = snapshots(&disk);
-        assert_eq!(disk.folder().replay::<Bank>(kept[0].into()).unwrap().state().count, kept[0]);
-        kept
-    };
-    assert_eq!(kept_of(|it| it), Vec::from_iter(5..=12));
-    assert_eq!(kept_of(|it| it.keep_all_history()), Vec::from_iter(0..=12));
-    assert_eq!(kept_of(|it| it.history(Duration::ZERO, u64::MAX)), [11, 12]);
-    assert_eq!(kept_of(|it| it.history(Duration::MAX, 0)), [11, 12]);
-    assert!((3..12).contains(&kept_of(|it| it.history(Duration::MAX, 5500)).len()));
 }
 
 #[test]

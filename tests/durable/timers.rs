@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use mainspring::journal::durable::{Durable, Replay, TestMachine};
 
-use crate::bank::{Bank, Event, Input, Note, balance, crash, drain, let_pass, open};
+use crate::bank::{Bank, Event, Input, balance, crash, drain, let_pass, open};
 use crate::disk::Simulated;
 
 #[test]
@@ -50,7 +50,4 @@ fn a_test_applies_inputs_at_times_of_its_choice() {
     bank.advance_to(SystemTime::UNIX_EPOCH + Duration::from_secs(60));
     bank.gap(0);
     assert_eq!(bank.take_events(), [Event::Repaid(1), Event::Missed(None)]);
-
-    bank.call(Input::Note(Note("spoil".into())));
-    assert!(bank.restart().is_err());
 }

@@ -1,6 +1,8 @@
 //! A later version starts on the folder of an earlier one, whose records keep their rules.
 
-use mainspring::journal::durable::{CallError, Context, Durable, Error, Previous, StateMachine};
+use mainspring::journal::durable::{
+    CallError, Context, Durable, Error, Previous, StateMachine, TestMachine,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::bank::{
@@ -28,7 +30,11 @@ impl StateMachine for Third {
     }
 
     fn previous() -> Option<Previous<Self>> {
-        Some(Previous::new(|branch: Branch| Self(branch.bank.balance)))
+        Some(
+            Previous::new(|branch: Branch| Self(branch.bank.balance))
+                .outputs_by_name()
+                .events_by_name(),
+        )
     }
 }
 
@@ -62,7 +68,7 @@ fn version_2_starts_after_a_crash_and_has_the_keys_and_events() {
     let branch = second(&disk);
     branch.save().unwrap();
     assert_eq!(branch.read(|it| (it.since, it.bank.balance)).unwrap(), (2, 8));
-    assert_eq!((branch.stats().differences, snapshots(&disk).len()), (0, 3));
+    assert_eq!((branch.stats().differences, snapshots(&disk).len()), (0, 2));
     drop(branch);
     assert_fails!(on(&disk).open(), Error::OtherMachine { .. });
 }
@@ -92,8 +98,8 @@ fn version_3_starts_behind_both_and_says_what_it_cannot_read() {
         }
         let third = disk.folder().durable(Third::default).open().unwrap();
         assert_eq!(third.call(2).unwrap(), if has_second { "20" } else { "14" });
-        assert_fails!(third.call_once("a", 5), CallError::Applied);
-        assert_fails!(third.events_after(0).recv(), Error::Lost { first: 1, last: 1 });
+        assert_fails!(third.call_once("a", 5), CallError::Unreadable { .. });
+        assert_fails!(third.events_after(0).recv(), Error::Unreadable { number: 1, .. });
         third.save().unwrap();
         assert_eq!(third.stats().differences, 0);
     }
@@ -108,8 +114,67 @@ fn a_later_version_mends_a_state_that_cannot_be_saved() {
     assert_fails!(bank.close(), Error::Snapshot { .. });
 
     let third = disk.folder().durable(Third::default).open().unwrap();
-    assert_eq!((third.call(2).unwrap(), snapshots(&disk)), ("8".into(), vec![0, 2]));
+    assert_eq!((third.call(2).unwrap(), snapshots(&disk)), ("8".into(), vec![0]));
     third.close().unwrap();
+    assert_eq!(snapshots(&disk), [0, 3]);
+}
+
+/// Version 1 counts euros, and the later ones cents. Version 3 forgets to change its schema.
+#[derive(Default, Serialize, Deserialize)]
+struct Till<const VERSION: usize>(u64);
+
+impl<const VERSION: usize> StateMachine for Till<VERSION> {
+    const SCHEMA: &str = ["", "till/1", "till/2", "till/1"][VERSION];
+    type Input = u64;
+    type Output = u64;
+    type Event = u64;
+
+    fn apply(&mut self, paid: u64, cx: &mut Context<Self>) -> u64 {
+        self.0 += paid;
+        cx.emit(paid);
+        self.0
+    }
+
+    fn previous() -> Option<Previous<Self>> {
+        let to_cents = |euros: u64| euros.checked_mul(100).expect("too many euros");
+        let previous = Previous::new(|old: Till<1>| Self(old.0.saturating_mul(100)));
+        (VERSION > 1).then(|| previous.outputs(to_cents).events(to_cents))
+    }
+}
+
+#[test]
+fn an_upgrade_converts_each_kept_output_and_event_once() {
+    let mut disk = Simulated::default();
+    let euros = disk.folder().durable(Till::<1>::default).open().unwrap();
+    euros.call_once("in the snapshot", 5).unwrap();
+    euros.save().unwrap();
+    euros.call_once("in a record", 2).unwrap();
+    euros.call_once("too large", u64::MAX / 2).unwrap();
+    disk = crash(euros, &disk);
+
+    for saves in [false, true, true] {
+        let cents = disk.folder().durable(Till::<2>::default).open().unwrap();
+        let repeats =
+            ["in the snapshot", "in a record", "new"].map(|key| cents.call_once(key, 0).unwrap());
+        assert_eq!(repeats, [500, 700, u64::MAX]);
+        assert_fails!(cents.call_once("too large", 0), CallError::Unreadable { cause } if cause.contains("too many"));
+        let mut events = cents.events_after(0);
+        assert_eq!(
+            [(); 4].map(|()| events.recv().ok().flatten()),
+            [Some((1, 500)), Some((2, 200)), None, Some((4, 0))]
+        );
+        if saves {
+            assert_eq!(cents.save().unwrap().get(), 6);
+        }
+        disk = crash(cents, &disk);
+    }
+}
+
+#[test]
+#[should_panic(expected = "two versions have the schema \"till/1\"")]
+fn a_version_with_the_schema_of_an_earlier_one_is_refused() {
+    assert_fails!(Simulated::default().folder().replay::<Till<3>>(0.into()), Error::Program(_));
+    TestMachine::new(Till::<3>(0));
 }
 
 /// Answers each call with its order, and emits that.
@@ -164,9 +229,21 @@ macro_rules! desk {
 }
 
 desk!(Order, "desk/1", None);
-desk!(Renamed, "desk/2", Some(Previous::new(|_: Desk<Order>| Self(None))));
-desk!(Aliased, "desk/2", Some(Previous::new(|_: Desk<Order>| Self(None))));
-desk!(Retired, "desk/2", Some(Previous::new(|_: Desk<Order>| Self(None))));
+desk!(
+    Renamed,
+    "desk/2",
+    Some(Previous::new(|_: Desk<Order>| Self(None)).outputs_by_name().events_by_name())
+);
+desk!(
+    Aliased,
+    "desk/2",
+    Some(Previous::new(|_: Desk<Order>| Self(None)).outputs_by_name().events_by_name())
+);
+desk!(
+    Retired,
+    "desk/2",
+    Some(Previous::new(|_: Desk<Order>| Self(None)).outputs_by_name().events_by_name())
+);
 
 #[test]
 fn a_later_version_drops_no_field_of_a_kept_output_or_event() {
@@ -177,8 +254,8 @@ fn a_later_version_drops_no_field_of_a_kept_output_or_event() {
     first.close().unwrap();
 
     let renamed = disk.folder().durable(Desk::<Renamed>::default).open().unwrap();
-    assert_fails!(renamed.call_once("a", 0), CallError::Applied);
-    assert_fails!(renamed.events_after(0).recv(), Error::Lost { first: 1, last: 1 });
+    assert_fails!(renamed.call_once("a", 0), CallError::Unreadable { cause } if cause.contains("`limit`"));
+    assert_fails!(renamed.events_after(0).recv(), Error::Unreadable { number: 1, .. });
     renamed.close().unwrap();
 
     let aliased = disk.folder().durable(Desk::<Aliased>::default).open().unwrap();

@@ -104,6 +104,10 @@ pub(crate) struct State {
     pub(crate) meddling: Option<(usize, Meddling)>,
     /// While this is set, no file can be opened, and the folder cannot be listed.
     pub(crate) lacks_descriptors: bool,
+    /// A write fails if the named files would have more bytes.
+    pub(crate) capacity: Option<usize>,
+    /// The process's limit on the size of files. A write beyond it would end the process.
+    pub(crate) file_bytes_max: Option<u64>,
     /// The longest pause so far.
     pub(crate) pause_max: Duration,
     /// With this, the disk offers notifications, and sends none. It gets the limit of each wait for one.
@@ -137,6 +141,22 @@ impl State {
         };
         self.is_killed = fault == Fault::Kill;
         Err(if fault == Fault::Full { ErrorKind::StorageFull } else { ErrorKind::Other }.into())
+    }
+
+    /// Fails unless the disk has space for a file to reach this size.
+    fn check_space(&self, inode: usize, size: u64) -> io::Result<()> {
+        assert!(
+            self.file_bytes_max.is_none_or(|max| size <= max),
+            "a write passes the limit on the size of files"
+        );
+        let Some(capacity) = self.capacity else { return Ok(()) };
+        let used: usize = self.names.values().map(|it| self.inodes[*it].cached.len()).sum();
+        let added = (size as usize).saturating_sub(self.inodes[inode].cached.len());
+        if added == 0 || used + added <= capacity {
+            Ok(())
+        } else {
+            Err(ErrorKind::StorageFull.into())
+        }
     }
 
     fn rng(&mut self) -> fastrand::Rng {
@@ -349,6 +369,10 @@ impl Disk for Simulated {
         Ok(())
     }
 
+    fn file_bytes_max(&self) -> u64 {
+        self.state().file_bytes_max.unwrap_or(u64::MAX)
+    }
+
     fn now(&self) -> SystemTime {
         let mut state = self.state();
         state.nanos += 1;
@@ -436,6 +460,7 @@ impl DiskFile for Handle {
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.disk.state().check_space(self.inode, offset + bytes.len() as u64)?;
         let (mut inode, Outcome { result, mut rng, .. }) = self.change("write")?;
         let len = if result.is_ok() { bytes.len() } else { rng.usize(..=bytes.len()) };
         let (start, end) = (offset as usize, offset as usize + len);

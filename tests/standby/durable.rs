@@ -1,14 +1,19 @@
 //! A state machine in a stream: it follows, takes over, and claims only while its replay agrees.
 
+use std::sync::mpsc;
+use std::thread;
 use std::time::{Duration, Instant};
 
+use fastrand::Rng;
 use mainspring::journal::Role;
 use mainspring::journal::durable::{CallError, Durable, Error, Refusal, StateMachine};
+use smol::future::poll_once;
 
 use crate::bank::{
-    Bank, Branch, Event, Input, LONG, Rules, add_all, assert_fails, balance, drain, let_pass,
+    Bank, Branch, Event, Input, LONG, Note, Rules, add_all, assert_fails, balance, drain, let_pass,
     snapshots,
 };
+use crate::book::{Book, Ledger, containers};
 use crate::machine::{LEASE, Machine, finish, machines, within};
 
 fn standby(machine: &Machine, rules: Rules) -> Durable<Bank> {
@@ -51,13 +56,13 @@ fn a_standby_refuses_calls_and_reads_and_takes_over_with_keys_and_events() {
     first.close().unwrap();
     assert_eq!(finish(second.role_changed(Role::Standby)).unwrap(), Role::Writer);
     assert_eq!(second.call_once("a", Input::Add(5)).unwrap().count, 1);
-    assert_eq!((drain(&mut events), snapshots(&b.disk)), (vec![(2, Event::Added(2))], vec![0, 2]));
+    assert_eq!((drain(&mut events), snapshots(&b.disk)), (vec![(2, Event::Added(2))], vec![0]));
 }
 
 #[test]
 fn a_writer_that_has_lost_its_lease_stands_by_again_and_makes_its_inputs_anew() {
     let (_, [a, b]) = machines();
-    let (made, starts) = std::sync::mpsc::channel();
+    let (made, starts) = mpsc::channel();
     let builder = Rules::default().on(&a.disk).inputs(move |_, _| Ok(made.send(())?));
     let first = builder.stream(a.stream()).open().unwrap();
     take_over(&a, &first);
@@ -97,6 +102,7 @@ fn a_standby_whose_replay_differs_claims_only_behind_a_later_snapshot() {
     }
     add_all(&first, [1]);
     let seen = balance(&first);
+    first.save().unwrap();
     first.close().unwrap();
     finish(second.wait_for_role_async(Role::Writer)).unwrap();
     assert_eq!(balance(&second), seen);
@@ -109,7 +115,7 @@ fn version_2_stands_by_for_version_1_and_an_outdated_standby_ends() {
     let second = b.disk.folder().durable(Branch::default).stream(b.stream()).open().unwrap();
     add_all(&first, [5, 2]);
     take_over(&b, &second);
-    assert_eq!((second.read(|it| it.since).unwrap(), snapshots(&b.disk)), (2, vec![0, 2]));
+    assert_eq!((second.read(|it| it.since).unwrap(), snapshots(&b.disk)), (2, vec![0]));
 
     let outdated = standby(&c, Rules::default());
     assert_eq!(second.call(Input::Add(1).into()).unwrap().balance, 8);
@@ -142,11 +148,169 @@ fn a_standby_outlasts_the_pruning_and_closes_at_once() {
 fn an_idle_writer_records_a_tick_for_its_daily_snapshot() {
     let ((_, [a]), rules) = (machines(), Rules::new());
     let bank = writer(&a, rules);
-    let (saving, saves) = std::sync::mpsc::channel();
+    let (saving, saves) = mpsc::channel();
     rules.set(|it| it.on_save = Some(std::sync::Arc::new(move || _ = saving.send(()).ok())));
     let_pass(&a.disk, 86_400);
     saves.recv_timeout(LONG).unwrap();
     assert_eq!((bank.save().unwrap().get(), snapshots(&a.disk)), (1, vec![0, 1]));
+}
+
+#[test]
+fn slabs_keep_their_ids_through_takeovers_with_a_small_state_and_a_large_one() {
+    for (seed, (orders, ballast)) in containers().enumerate() {
+        let (mut rng, mut ledger) = (Rng::with_seed(seed as u64), Ledger::default());
+        let (_, machines) = machines::<2>();
+        let start = |machine: &Machine| {
+            machine.route.state.lock().piece_bytes = Some(256 << 10);
+            let first = move || Book::<false>::new(orders(), ballast);
+            machine.disk.folder().durable(first).stream(machine.stream()).open().unwrap()
+        };
+        let mut writer = start(&machines[0]);
+        take_over(&machines[0], &writer);
+
+        for machine in machines.iter().cycle().skip(1).take(crate::effort::repeats(10) as usize) {
+            let standby = start(machine);
+            for _ in 0..2 {
+                ledger.trade(&writer, &mut rng, 12);
+                writer.save().unwrap();
+            }
+            // The standby has followed past the snapshot, which may be at the last record.
+            let count = rng.usize(..2) * 3;
+            ledger.trade(&writer, &mut rng, count);
+            if rng.bool() {
+                writer.close().unwrap();
+            }
+            take_over(machine, &standby);
+            ledger.trade(&standby, &mut rng, 6);
+            ledger.check(&standby);
+            let last = standby.stats().applied;
+            ledger.check_state(machine.disk.folder().replay::<Book<false>>(last).unwrap().state());
+            assert_eq!(standby.stats().differences, 0);
+            writer = standby;
+        }
+    }
+}
+
+/// Has the next call of a machine's route wait for the test. Returns what tells that it waits, and what lets it go on by
+/// its drop.
+fn hold_next_call(machine: &Machine) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
+    let ((entered, entries), (permit, permits)) = (mpsc::channel(), mpsc::channel());
+    let mut route = machine.route.state.lock();
+    route.meddling =
+        Some((route.calls, Box::new(move || _ = entered.send(()).map(|()| permits.recv()))));
+    (entries, permit)
+}
+
+#[test]
+fn a_read_waits_once_the_lease_has_run_out_and_never_returns_what_a_successor_has_changed() {
+    for has_successor in [false, true] {
+        let (_, [mut a, b]) = machines();
+        a.lease = Duration::from_millis(100);
+        let first = writer(&a, Rules::default());
+        add_all(&first, [5]);
+
+        // The acknowledgement of a mark comes after its lease, and that of the next mark does not come.
+        let (entries, late) = hold_next_call(&a);
+        entries.recv().unwrap();
+        thread::sleep(a.lease);
+        let (entries, permit) = hold_next_call(&a);
+        drop(late);
+        entries.recv().unwrap();
+
+        let mut read = Box::pin(first.read_async(|bank| bank.balance));
+        assert!(smol::block_on(poll_once(&mut read)).is_none());
+        assert_eq!(first.read_stale(|bank| bank.balance).unwrap(), 5);
+        let blocking = thread::spawn({
+            let first = first.clone();
+            move || first.read(|bank| bank.balance)
+        });
+        let second = has_successor.then(|| writer(&b, Rules::default()));
+        second.iter().for_each(|second| add_all(second, [-5]));
+        drop(permit);
+        for result in [finish(read), blocking.join().unwrap()] {
+            assert!(
+                matches!((has_successor, &result), (false, Ok(5)) | (true, Err(Error::Standby))),
+                "{result:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_close_releases_the_lease_while_the_state_is_being_encoded() {
+    let ((_, [a, b]), rules) = (machines(), Rules::new());
+    let first = rules.on(&a.disk).snapshot_every(2).stream(a.stream()).open().unwrap();
+    take_over(&a, &first);
+    let second = standby(&b, rules);
+    let (entries, permit) = rules.hold_saves();
+    add_all(&first, [1, 2]);
+    entries.recv().unwrap();
+
+    let closed = first.close_async();
+    finish(second.wait_for_role_async(Role::Writer)).unwrap();
+    assert_eq!(second.call(Input::Add(4)).unwrap().balance, 7);
+    drop(permit);
+    assert_eq!((finish(closed).unwrap().get(), snapshots(&a.disk)), (2, vec![0]));
+    assert_eq!(first.stats().failed_snapshots, 0);
+}
+
+#[test]
+fn a_close_gives_up_a_snapshot_that_is_on_its_way_to_the_stream() {
+    let (_, [a, b]) = machines();
+    let first = writer(&a, Rules::default());
+    a.route.state.lock().piece_bytes = Some(1 << 20);
+    first.call(Input::Note(Note("x".repeat(1 << 20)))).unwrap();
+    first.save().unwrap();
+    add_all(&first, [1]);
+    a.route.state.lock().piece_bytes = None;
+
+    let (entries, permit) = hold_next_call(&a);
+    let saving = thread::spawn({
+        let first = first.clone();
+        move || first.save()
+    });
+    entries.recv().unwrap();
+    let closed = first.close_async();
+    while first.read(|_| ()).is_ok() {
+        thread::yield_now();
+    }
+    drop(permit);
+    assert_eq!(finish(closed).unwrap().get(), 2);
+    assert_fails!(saving.join().unwrap(), Error::Closed);
+    assert_eq!((balance(&writer(&b, Rules::default())), snapshots(&b.disk)), (1, vec![0, 1]));
+}
+
+#[test]
+fn a_start_saves_what_brief_writers_have_left_unsaved() {
+    let ((_, [a]), rules) = (machines(), Rules::new());
+    a.route.state.lock().piece_bytes = Some(1 << 20);
+    let bank = writer(&a, rules);
+    bank.call(Input::Note(Note("x".repeat(20_000)))).unwrap();
+    bank.close().unwrap();
+    assert_eq!(snapshots(&a.disk), [0]);
+
+    // With this history, a snapshot is due after 4 KiB.
+    let bank = rules.on(&a.disk).history(Duration::MAX, 0).stream(a.stream()).open().unwrap();
+    take_over(&a, &bank);
+    assert_eq!(snapshots(&a.disk), [0, 1]);
+}
+
+#[test]
+fn snapshots_that_are_thinned_out_still_count_for_the_size_of_the_stream() {
+    const HISTORY: u64 = 100_000;
+    let (world, [a]) = machines();
+    a.route.state.lock().piece_bytes = Some(1 << 20);
+    let builder = Rules::default().on(&a.disk).history(Duration::MAX, HISTORY).event_bytes_max(0);
+    let bank = builder.stream(a.stream()).open().unwrap();
+    take_over(&a, &bank);
+    bank.call(Input::Note(Note("x".repeat(2000)))).unwrap();
+    for _ in 0..80 {
+        add_all(&bank, [1]);
+        bank.save().unwrap();
+    }
+    let kept = snapshots(&a.disk);
+    assert!(kept.len() <= 16 && (31..50).contains(&kept[0]), "{kept:?}");
+    world.lock().assert_one_chain();
 }
 
 #[test]

@@ -6,6 +6,9 @@
 #[expect(dead_code, reason = "the tests without a stream need more of it")]
 #[path = "../durable/bank.rs"]
 mod bank;
+#[expect(dead_code, reason = "the tests without a stream need more of it")]
+#[path = "../durable/book.rs"]
+mod book;
 #[expect(dead_code, reason = "the tests of the plain journal need more of it")]
 #[path = "../journal/disk.rs"]
 mod disk;

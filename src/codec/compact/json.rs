@@ -9,6 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use super::layout::{Layout, Member, Type};
 use crate::codec::depth::DEPTH_MAX;
+use crate::codec::described;
+
+/// The names of two variants that only say how their value is encoded. The JSON has that value alone.
+const IN_POSTCARD: &str = "(postcard)";
+const IN_CBOR: &str = "(cbor)";
 
 /// A variant and its fields are one level of a message, and two of a layout.
 const LEVELS_MAX: usize = 2 * DEPTH_MAX + 2;
@@ -156,6 +161,14 @@ impl<'a> Decoder<'a> {
 
     fn variant(&mut self, variants: &[Member], level: usize) -> Result {
         let variant = variants.get(self.take::<u32>()? as usize).ok_or(ShapeError::Misfit)?;
+        match variant.names.first().map(String::as_str) {
+            Some(IN_POSTCARD) => return self.value(variant.content, level),
+            Some(IN_CBOR) => {
+                let json = described::to_json(self.take()?).map_err(|_| ShapeError::Misfit)?;
+                return self.put(&json);
+            }
+            _ => {}
+        }
         if matches!(self.types.get(variant.content), Some(Type::Struct(fields)) if fields.is_empty())
         {
             return self.name(variant);

@@ -33,4 +33,6 @@ pub(crate) use layout::Layout;
 pub(crate) use read::{read, read_into};
 pub(crate) use shape::Shape;
 pub(crate) use trace::trace;
+#[cfg(all(feature = "journal", unix))]
+pub(crate) use write::write_within;
 pub(crate) use write::{Fit, write};

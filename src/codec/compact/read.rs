@@ -15,7 +15,7 @@ use crate::codec::depth::Depth;
 use crate::codec::error::{Error, Result};
 
 /// How many elements a message may have beyond one for each of its bytes. An element such as `()` takes no byte.
-const EMPTY_ELEMENTS_MAX: usize = 1 << 20;
+pub(super) const EMPTY_ELEMENTS_MAX: usize = 1 << 20;
 
 /// Reads a message. If bytes are left over, `left_over` gets the message and their count, and decides.
 #[inline]

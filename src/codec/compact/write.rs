@@ -4,9 +4,12 @@
 
 use serde::ser::{self, Serialize, Serializer};
 
+use super::read::EMPTY_ELEMENTS_MAX;
 use super::shape::{Kind, Names, Part, Shape};
 use crate::base::varint;
 use crate::codec::depth::Depth;
+#[cfg(all(feature = "journal", unix))]
+use crate::codec::error::{AnyError, Oversize};
 use crate::codec::error::{Error, Result};
 
 /// How a message relates to a shape.
@@ -33,9 +36,24 @@ pub(crate) fn write<T: Serialize + ?Sized>(
     shape: &Shape,
     out: &mut Vec<u8>,
 ) -> Result<Fit> {
-    let mut writer = Writer { out, shape, depth: Depth::default(), fit: Fit::Exact };
-    message.serialize(Cursor { writer: &mut writer, part: &shape.root })?;
-    Ok(writer.fit)
+    Writer::new(out, shape, usize::MAX).message(message)
+}
+
+/// Appends a message to `out`. Fails with [`Oversize`] soon after `out` has more than `len_max` bytes.
+#[cfg(all(feature = "journal", unix))]
+#[inline]
+pub(crate) fn write_within<T: Serialize>(
+    message: &T,
+    shape: &Shape,
+    out: &mut Vec<u8>,
+    len_max: usize,
+) -> Result<Fit, AnyError> {
+    let mut writer = Writer::new(out, shape, len_max);
+    let fit = writer.message(message);
+    match writer.len_min.max(writer.out.len()) {
+        len if len > len_max => Err(Oversize(len).into()),
+        _ => Ok(fit?),
+    }
 }
 
 struct Writer<'a> {
@@ -43,9 +61,35 @@ struct Writer<'a> {
     shape: &'a Shape,
     depth: Depth,
     fit: Fit,
+    len_max: usize,
+    /// The length that `out` would at least have reached, if the writer has stopped at `len_max`.
+    len_min: usize,
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    #[inline]
+    fn new(out: &'a mut Vec<u8>, shape: &'a Shape, len_max: usize) -> Self {
+        Self { out, shape, depth: Depth::default(), fit: Fit::Exact, len_max, len_min: 0 }
+    }
+
+    #[inline]
+    fn message<T: Serialize + ?Sized>(&mut self, message: &T) -> Result<Fit> {
+        let part = &self.shape.root;
+        message.serialize(Cursor { writer: self, part })?;
+        Ok(self.fit)
+    }
+
+    /// Fails if so many further bytes pass the limit.
+    #[inline]
+    fn check_room(&mut self, bytes: usize) -> Result {
+        let len = self.out.len().saturating_add(bytes);
+        if len <= self.len_max {
+            return Ok(());
+        }
+        self.len_min = len;
+        Err(Error::new("the message is too large"))
+    }
+
     #[inline]
     fn put_flag(&mut self, is_set: bool) {
         self.out.push(is_set.into());
@@ -58,9 +102,11 @@ impl Writer<'_> {
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn put_string(&mut self, bytes: &[u8]) {
+    fn put_string(&mut self, bytes: &[u8]) -> Result {
+        self.check_room(bytes.len())?;
         self.put_varint(bytes.len() as u64);
         self.out.extend_from_slice(bytes);
+        Ok(())
     }
 
     #[inline]
@@ -132,6 +178,7 @@ impl<'w, 'a> Cursor<'w, 'a> {
             self.writer.lower(Fit::Unwritable);
         }
         let len = len.unwrap_or(0);
+        self.writer.check_room(len.saturating_sub(EMPTY_ELEMENTS_MAX))?;
         self.writer.put_varint(len as u64);
         Ok(Open { len, ..self.open(kind)? })
     }
@@ -226,15 +273,13 @@ impl<'w, 'a> Serializer for Cursor<'w, 'a> {
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn serialize_str(self, text: &str) -> Result {
         self.writer.require(matches!(self.part, Part::Text));
-        self.writer.put_string(text.as_bytes());
-        Ok(())
+        self.writer.put_string(text.as_bytes())
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn serialize_bytes(self, bytes: &[u8]) -> Result {
         self.writer.require(matches!(self.part, Part::Bytes));
-        self.writer.put_string(bytes);
-        Ok(())
+        self.writer.put_string(bytes)
     }
 
     #[inline]

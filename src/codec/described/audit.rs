@@ -67,8 +67,15 @@ pub(super) fn no_known_field(example: &str) -> Error {
     Error::new(format_args!("the type has none of the message's fields, such as `{example}`"))
 }
 
-pub(super) fn dropped_field(name: &str) -> Error {
+fn dropped_field(name: &str) -> Error {
     Error::new(format_args!("the type would drop the field `{name}`"))
+}
+
+/// A struct or a variant with named fields, as its `Deserialize` states it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Stated<'de> {
+    pub(super) name: &'de str,
+    pub(super) fields: &'static [&'static str],
 }
 
 #[derive(Default)]
@@ -79,6 +86,8 @@ pub(super) struct Audit<'de> {
     pub(super) flattened: BTreeSet<Vec<&'de str>>,
     /// The fields that the type may have dropped, although it must not.
     pub(super) doubtful: BTreeSet<&'de str>,
+    /// The fields that a struct was given, and has not stated.
+    pub(super) unread: BTreeSet<(Stated<'de>, &'de str)>,
 }
 
 impl Audit<'_> {
@@ -116,13 +125,49 @@ impl Audit<'_> {
         }
 
         let mut lost: BTreeSet<&str> = self.flattened.iter().flatten().copied().collect();
-        tokenize(value, &mut |token| {
+        tokenize(value, |token| {
             if let Token::Text(name) | Token::Name(name) = token {
                 lost.remove(name);
             }
         })?;
         let foreign = self.flattened.iter().find(|all| all.iter().all(|name| lost.contains(name)));
         foreign.map_or(Ok(()), |fields| Err(no_known_field(fields[0])))
+    }
+
+    /// Fails unless each struct writes the fields that it has not read, as one with `skip_deserializing` does.
+    ///
+    /// The struct also has to write each field that it states. Otherwise it may write that field under another name.
+    pub(super) fn check_unread<T: Serialize>(&self, value: &T) -> Result {
+        if self.unread.is_empty() {
+            return Ok(());
+        }
+
+        // For each unread field, whether all such structs write it. None until the first one.
+        let mut are_written = vec![None; self.unread.len()];
+        // The open arrays and maps, each with the name in front of it, and with where its names begin.
+        let (mut open, mut names) = (Vec::new(), Vec::new());
+        let mut last_name = "";
+        tokenize(value, |token| match token {
+            Token::Type(name) => last_name = name,
+            Token::Name(name) => {
+                last_name = name;
+                names.push(name);
+            }
+            Token::Array | Token::Map => open.push((last_name, names.len())),
+            Token::End => {
+                let (name, start) = open.pop().unwrap_or_default();
+                let written = &names[start..];
+                for ((stated, field), is_written) in self.unread.iter().zip(&mut are_written) {
+                    if stated.name == name && stated.fields.iter().all(|it| written.contains(it)) {
+                        *is_written.get_or_insert(true) &= written.contains(field);
+                    }
+                }
+                names.truncate(start);
+            }
+            _ => {}
+        })?;
+        let dropped = self.unread.iter().zip(are_written).find(|(_, it)| *it != Some(true));
+        dropped.map_or(Ok(()), |((_, field), _)| Err(dropped_field(field)))
     }
 
     /// Fails if the value has a doubtful field less often than `bytes`.
@@ -153,7 +198,7 @@ fn compare_tokens<T: Serialize>(
     value: &T,
     mut count: impl FnMut(Token<'_>, isize),
 ) -> Result {
-    tokenize(value, &mut |token| count(token, 1))?;
+    tokenize(value, |token| count(token, 1))?;
     let mut input = Input::new(bytes);
     while !input.is_empty() {
         count(input.next()?, -1);

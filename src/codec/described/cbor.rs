@@ -18,7 +18,26 @@ const NAME_BYTES_MAX: usize = 128;
 /// Appends a message to `out`.
 pub(crate) fn write<T: Serialize>(message: &T, out: &mut Vec<u8>) -> Result {
     let mut output = Output { out, names: Vec::new(), somes: 0 };
-    tokenize(message, &mut |token| output.put(token))
+    tokenize(message, |token| output.put(token))
+}
+
+/// Appends a message to `out`, until `check` fails. That gets each token first, with the length that `out` then has at
+/// least.
+#[cfg(all(feature = "journal", unix))]
+pub(crate) fn write_checking<T: Serialize>(
+    message: &T,
+    out: &mut Vec<u8>,
+    mut check: impl FnMut(Token<'_>, usize) -> Result,
+) -> Result {
+    let mut output = Output { out, names: Vec::new(), somes: 0 };
+    crate::codec::tokens::try_tokenize(message, &mut |token| {
+        let added = match token {
+            Token::Text(text) => text.len(),
+            Token::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        };
+        check(token, output.out.len() + added).map(|()| output.put(token))
+    })
 }
 
 struct Output<'a> {
@@ -32,7 +51,11 @@ impl Output<'_> {
     fn put(&mut self, token: Token<'_>) {
         let somes = std::mem::take(&mut self.somes);
         match token {
-            Token::Type(_) | Token::Sequence(_) | Token::Separator | Token::Last(_) => {
+            Token::Type(_)
+            | Token::Sequence(_)
+            | Token::Entries(_)
+            | Token::Separator
+            | Token::Last(_) => {
                 self.somes = somes;
             }
             Token::Some => self.somes = somes + 1,
@@ -131,6 +154,13 @@ impl<'de> Input<'de> {
             self.rest = before;
         }
         Ok(is_skipped)
+    }
+
+    /// Whether this text follows the token that was peeked.
+    pub(super) fn is_followed_by(&self, text: &str) -> bool {
+        let mut rest = self.rest;
+        matches!(Decoder::from(&mut rest).pull(), Ok(Header::Text(Some(len))) if len == text.len())
+            && rest.starts_with(text.as_bytes())
     }
 
     pub(super) fn next(&mut self) -> Result<Token<'de>> {

@@ -14,6 +14,8 @@ mod tests;
 
 pub(crate) use cbor::write;
 #[cfg(all(feature = "journal", unix))]
+pub(crate) use cbor::write_checking;
+#[cfg(all(feature = "journal", unix))]
 pub(crate) use json::to_json;
 #[cfg(all(feature = "journal", unix))]
 pub(crate) use read::{Value, read_whole};

@@ -7,7 +7,7 @@ use serde::de::{
     Unexpected, Visitor,
 };
 
-use super::audit::{Audit, dropped_field, no_known_field};
+use super::audit::{Audit, Stated, no_known_field};
 use super::cbor::{Input, malformed};
 use crate::codec::depth::{Depth, on_large_stack};
 use crate::codec::error::{Error, Result};
@@ -44,10 +44,10 @@ pub(crate) fn read_back<T: Value>(bytes: &[u8], survey: &mut Survey) -> Result<T
     read_on_a_stack(bytes, survey, UnknownFields::Skipped)
 }
 
-/// Reads a value, and fails if its type would drop a field.
-#[cfg_attr(not(all(feature = "journal", unix)), expect(dead_code, reason = "for snapshots"))]
-pub(crate) fn read_whole<T: Value>(bytes: &[u8]) -> Result<T> {
-    read_on_a_stack(bytes, &mut Survey::default(), UnknownFields::Refused)
+/// Reads a value strictly: it fails for a field that the type neither reads nor writes.
+#[cfg_attr(not(all(feature = "journal", unix)), expect(dead_code, reason = "for stored values"))]
+pub(crate) fn read_whole<T: Value>(bytes: &[u8], survey: &mut Survey) -> Result<T> {
+    read_on_a_stack(bytes, survey, UnknownFields::Refused)
 }
 
 fn read_on_a_stack<T: Value>(
@@ -79,6 +79,8 @@ struct Reader<'de> {
     survey: &'de Survey,
     /// The name of a field that has just been read.
     identifier: Option<&'de str>,
+    /// The name of the last variant with data.
+    variant: &'de str,
 }
 
 impl<'de> Reader<'de> {
@@ -98,6 +100,7 @@ impl<'de> Reader<'de> {
             audit: Audit::default(),
             survey,
             identifier: None,
+            variant: "",
         }
     }
 
@@ -107,6 +110,10 @@ impl<'de> Reader<'de> {
         self.audit.check_numbers(bytes, &message)?;
         self.audit.check_fields(&message)?;
         self.audit.check_doubtful(bytes, &message)?;
+        self.audit.check_unread(&message)?;
+        for (_, field) in &self.audit.unread {
+            self.survey.unread.borrow_mut().insert((*field).into());
+        }
         Ok(message)
     }
 
@@ -163,9 +170,24 @@ impl<'de> Reader<'de> {
         }
     }
 
-    fn map<V: Visitor<'de>>(&mut self, fields: Option<Names>, visitor: V) -> Result<V::Value> {
+    /// Gives the next value to the visitor of a struct.
+    fn fields<V: Visitor<'de>>(&mut self, stated: Stated<'de>, visitor: V) -> Result<V::Value> {
+        match self.input.next()? {
+            Token::Map => self.map(Some(stated), visitor),
+            // Only names tell which value belongs in which field.
+            Token::Array => Err(de::Error::invalid_type(Unexpected::Seq, &visitor)),
+            Token::Some => Err(de::Error::invalid_type(Unexpected::Option, &visitor)),
+            token => scalar(token, visitor),
+        }
+    }
+
+    fn map<V: Visitor<'de>>(
+        &mut self,
+        stated: Option<Stated<'de>>,
+        visitor: V,
+    ) -> Result<V::Value> {
         self.depth.enter()?;
-        let mut entries = Entries { reader: self, fields, has_known: false, unknown: Vec::new() };
+        let mut entries = Entries { reader: self, stated, has_known: false, unknown: Vec::new() };
         visitor.visit_map(&mut entries).and_then(|value| entries.end(value))
     }
 
@@ -252,7 +274,6 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         deserialize_string();
         deserialize_unit();
         deserialize_unit_struct(&str);
-        deserialize_map();
         deserialize_ignored_any();
     }
 
@@ -305,7 +326,13 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         self.deserialize_bytes(visitor)
     }
 
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.survey.note_collection::<V>();
+        self.value(visitor)
+    }
+
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.survey.note_collection::<V>();
         let Token::Bytes(bytes) = self.input.peek()? else { return self.value(visitor) };
         self.input.next()?;
         SeqDeserializer::new(bytes.iter().copied()).deserialize_any(visitor)
@@ -338,17 +365,11 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 
     fn deserialize_struct<V: Visitor<'de>>(
         self,
-        _: &str,
+        name: &'static str,
         fields: Names,
         visitor: V,
     ) -> Result<V::Value> {
-        match self.input.next()? {
-            Token::Map => self.map(Some(fields), visitor),
-            // Only names tell which value belongs in which field.
-            Token::Array => Err(de::Error::invalid_type(Unexpected::Seq, &visitor)),
-            Token::Some => Err(de::Error::invalid_type(Unexpected::Option, &visitor)),
-            token => scalar(token, visitor),
-        }
+        self.fields(Stated { name, fields }, visitor)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: Names, visitor: V) -> Result<V::Value> {
@@ -381,8 +402,8 @@ impl<'de> de::SeqAccess<'de> for Reader<'de> {
 /// The entries of a map, or the fields of a struct.
 struct Entries<'r, 'de> {
     reader: &'r mut Reader<'de>,
-    /// The fields that the type has stated. A map and a struct with `flatten` state none.
-    fields: Option<Names>,
+    /// A map and a struct with `flatten` state no fields.
+    stated: Option<Stated<'de>>,
     has_known: bool,
     /// The fields of the message before the first known one.
     unknown: Vec<&'de str>,
@@ -395,10 +416,10 @@ impl<'de> Entries<'_, 'de> {
             let name = match self.reader.input.peek()? {
                 Token::End => return Ok(false),
                 Token::Text(name) => name,
-                _ if self.fields.is_none() => return Ok(true),
+                _ if self.stated.is_none() => return Ok(true),
                 _ => return Err(Error::new("invalid type: expected the name of a field")),
             };
-            if let Some(fields) = self.fields
+            if let Some(Stated { fields, .. }) = self.stated
                 && !self.has_known
             {
                 // A struct without fields may have gained its first one.
@@ -408,21 +429,27 @@ impl<'de> Entries<'_, 'de> {
                 }
             }
             if !self.reader.input.accept_skipped()? {
-                return self.check_known(name, self.reader.is_buffered).map(|()| true);
+                self.note_unless_known(name, self.reader.is_buffered);
+                return Ok(true);
             }
         }
     }
 
-    /// Fails if the type must not drop a field, and lacks this one. If it `takes_any` name, the audit decides.
+    /// Has the audit decide on a field, if the type must not drop one, and lacks this one or `takes_any` name.
     #[inline]
-    fn check_known(&mut self, name: &'de str, takes_any: bool) -> Result {
-        match self.fields {
-            _ if self.reader.unknown_fields == UnknownFields::Skipped => {}
-            Some(fields) if !fields.contains(&name) => return Err(dropped_field(name)),
-            None if takes_any => _ = self.reader.audit.doubtful.insert(name),
-            _ => {}
+    fn note_unless_known(&mut self, name: &'de str, takes_any: bool) {
+        let Reader { unknown_fields, input, audit, .. } = &mut *self.reader;
+        match self.stated {
+            _ if *unknown_fields == UnknownFields::Skipped => {}
+            Some(stated) if stated.fields.contains(&name) => {}
+            // A struct with `tag` writes its own name as its first field.
+            Some(stated) if !self.has_known && input.is_followed_by(stated.name) => {
+                self.unknown.pop();
+            }
+            Some(stated) => _ = audit.unread.insert((stated, name)),
+            None if takes_any => _ = audit.doubtful.insert(name),
+            None => {}
         }
-        Ok(())
     }
 
     fn end<T>(self, value: T) -> Result<T> {
@@ -430,7 +457,7 @@ impl<'de> Entries<'_, 'de> {
         if let Some(example) = self.unknown.first()
             && !self.has_known
         {
-            if self.fields.is_some() {
+            if self.stated.is_some() {
                 return Err(no_known_field(example));
             }
             self.reader.audit.flattened.insert(self.unknown);
@@ -451,9 +478,9 @@ impl<'de> de::MapAccess<'de> for Entries<'_, 'de> {
         self.reader.identifier = None;
         let key = seed.deserialize(&mut *self.reader)?;
         let identifier = self.reader.identifier.take();
-        if let Some(name) = identifier.filter(|_| self.fields.is_none()) {
+        if let Some(name) = identifier.filter(|_| self.stated.is_none()) {
             self.unknown.push(name);
-            self.check_known(name, true)?;
+            self.note_unless_known(name, true);
         }
         Ok(Some(key))
     }
@@ -468,7 +495,8 @@ impl<'de> de::EnumAccess<'de> for &mut Reader<'de> {
     type Variant = Self;
 
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self)> {
-        seed.deserialize(self.name()?.into_deserializer()).map(|variant| (variant, self))
+        self.variant = self.name()?;
+        seed.deserialize(self.variant.into_deserializer()).map(|variant| (variant, self))
     }
 }
 
@@ -488,6 +516,6 @@ impl<'de> de::VariantAccess<'de> for &mut Reader<'de> {
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value> {
-        self.deserialize_struct("", fields, visitor)
+        self.fields(Stated { name: self.variant, fields }, visitor)
     }
 }

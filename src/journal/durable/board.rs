@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 
 use super::error::{Error, Result};
 use super::event_log::EventLog;
+use super::schedule::Schedule;
 use super::stats::Stats;
 use super::tracker::Point;
 use super::watched::Watched;
@@ -31,18 +32,19 @@ pub(super) struct Status {
     pub(super) end: Option<Result<Seq>>,
     /// The last record that the writer has applied.
     pub(super) applied: Point,
-    /// Where the next snapshot has to be.
-    pub(super) wanted: Option<Point>,
-    /// The size of the last snapshot.
-    pub(super) snapshot_bytes: u64,
+    /// That of the current writer.
+    pub(super) schedule: Schedule,
+    /// Whether the program has asked for a snapshot.
+    pub(super) is_save_wanted: bool,
     /// How many attempts to save the keeper has begun.
     pub(super) attempts: u64,
     /// The last attempt that has ended, and its result.
     pub(super) attempted: Option<(u64, Result<Seq>)>,
     pub(super) stats: Stats,
-    /// The threads that must not wait for a close.
+    /// The threads that wake tasks, and must not wait for a close.
     pub(super) keeper: Option<ThreadId>,
     pub(super) writer: Option<ThreadId>,
+    pub(super) renewer: Option<ThreadId>,
 }
 
 /// The events for the consumers.
@@ -69,13 +71,14 @@ impl Board {
             writer_end: None,
             end: None,
             applied: Point::first(SystemTime::UNIX_EPOCH),
-            wanted: None,
-            snapshot_bytes: 0,
+            schedule: Schedule::default(),
+            is_save_wanted: false,
             attempts: 0,
             attempted: None,
             stats: Stats::default(),
             keeper: None,
             writer: None,
+            renewer: None,
         };
         Self {
             status: Watched::new(status),
@@ -89,13 +92,17 @@ impl Board {
         let status = self.status.lock();
         let mut stats = status.stats.clone();
         stats.journal = journal.unwrap_or(stats.journal);
+        stats.replay_time = status.schedule.replay_time();
         stats.journal.role = status.role.unwrap_or_default();
         stats
     }
 
     #[cfg(feature = "jetstream")]
     pub(super) fn set_role(&self, role: Role) {
-        self.status.change(|status| status.role = Some(role));
+        self.status.change(|status| {
+            status.role = Some(role);
+            status.schedule = Schedule::default();
+        });
     }
 
     /// Replaces the store. The statistics keep the last report of the one before.
@@ -110,6 +117,14 @@ impl Board {
         }
         drop(store);
         drop(old);
+    }
+
+    /// Begins an attempt to save a snapshot at the last applied record, or moves it there. Returns that record.
+    pub(super) fn begin_snapshot(&self) -> Point {
+        let mut status = self.status.lock();
+        let point = status.applied;
+        status.schedule.begin(point.time);
+        point
     }
 
     pub(super) fn request_close(&self) {

@@ -122,14 +122,15 @@ impl<M: StateMachine> Builder<M> {
 
     /// Sets how far back a [`Replay`](super::Replay) can begin: by default 7 days, within 1 GiB of files.
     ///
-    /// The machine prunes after each snapshot, and always keeps the last two, with the records behind them. In a NATS
-    /// stream with a limit, the history has at most half of that.
+    /// The machine prunes at its start and after each snapshot, and further if the disk is full. It always keeps the
+    /// last two snapshots, with the records behind them. Of the older ones, about 16 stay, spread over the history. In
+    /// a NATS stream with a limit, the history has at most half of that.
     pub fn history(mut self, time: Duration, bytes: u64) -> Self {
         self.settings.history = Some(Retention { time, bytes });
         self
     }
 
-    /// Has the machine prune nothing: neither records nor snapshots.
+    /// Has the machine prune nothing: neither records nor snapshots, also not on a full disk.
     pub fn keep_all_history(mut self) -> Self {
         self.settings.history = None;
         self
@@ -137,10 +138,20 @@ impl<M: StateMachine> Builder<M> {
 
     /// Has a snapshot begin after so many records at the latest.
     ///
-    /// One also begins after 3 seconds of applying, after a day, and when the records are larger than the last snapshot
-    /// and than 64 MiB, or a sixteenth of the history's size.
+    /// One also begins after 3 seconds of applying, and after a day. It also begins when the records are larger than
+    /// both the last snapshot and a segment, which has 64 MiB, or a sixteenth of the history's size if that is less.
     pub fn snapshot_every(mut self, records: u64) -> Self {
         self.settings.snapshot_records = records.max(1);
+        self
+    }
+
+    /// Sets how long a restart may replay while the state cannot be saved: 10 minutes by default.
+    ///
+    /// Beyond that, new calls are [refused](super::Refusal::Unsavable), and further inputs wait, until a snapshot
+    /// succeeds. Timers, repeats and reads go on. `Duration::MAX` lifts the limit, as for a call that mends the state.
+    /// A failure of the disk refuses no call.
+    pub fn unsavable_for(mut self, replay_time: Duration) -> Self {
+        self.settings.unsavable_time = replay_time;
         self
     }
 
@@ -215,7 +226,12 @@ impl<M: StateMachine> Builder<M> {
     pub fn open(self) -> Result<Durable<M>> {
         let mut folder = self.folder?;
         folder.thread_start.clone_from(&self.thread_start);
-        let hub = Arc::new(Hub::new());
+        folder.frees_space = self.settings.history.is_some();
+        #[cfg(feature = "jetstream")]
+        let has_stream = self.stream.is_some();
+        #[cfg(not(feature = "jetstream"))]
+        let has_stream = false;
+        let hub = Arc::new(Hub::new(has_stream));
         let keeper = Keeper {
             hub: hub.clone(),
             folder: folder.clone(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::{error, fmt};
 
 use crate::Seq;
-use crate::journal::entry::MACHINE_PREFIX;
+use crate::journal::entry::MachineFormat;
 use crate::journal::error::Error as JournalError;
 
 pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
@@ -19,8 +19,13 @@ pub enum CallError {
     Unknown,
     /// A call with another input has this key. This call was not recorded.
     KeyReused,
-    /// A call with this key was applied, but its output cannot be read, as after a change of the type.
+    /// A call with this key was applied, but its output is not kept.
     Applied,
+    /// A call with this key was applied, but its output does not come back from its encoding.
+    Unreadable {
+        /// What is wrong, for people to read.
+        cause: String,
+    },
 }
 
 /// Why a call was not recorded.
@@ -33,7 +38,7 @@ pub enum Refusal {
     /// This process is not the writer of its NATS stream.
     #[error("{}", Error::Standby)]
     Standby,
-    /// The input cannot be encoded, or is too large.
+    /// The input would not come back from its encoding, or is too large.
     #[error("{0}")]
     BadInput(Arc<JournalError>),
     /// The key is empty, or has more than 255 bytes.
@@ -45,6 +50,12 @@ pub enum Refusal {
     /// The record of the first call with this key was [skipped](super::Builder::skip).
     #[error("the first call with this key was skipped after a panic")]
     Skipped,
+    /// The state cannot be saved, and a restart would [replay for too long](super::Builder::unsavable_for).
+    #[error("the state cannot be saved, and a restart would take too long: {cause}")]
+    Unsavable {
+        /// What is wrong with the state, for people to read.
+        cause: String,
+    },
 }
 
 /// Why a machine does not start, has ended, or cannot be read.
@@ -85,12 +96,19 @@ pub enum Error {
     },
     /// A function of the program has failed or panicked: the one for the first state, for an upgrade or for the inputs.
     Program(Arc<dyn error::Error + Send + Sync>),
-    /// These events are no longer kept, or cannot be read. The consumer goes on behind them.
+    /// These events are no longer kept. The consumer goes on behind them.
     Lost {
         /// The number of the first event.
         first: u64,
         /// The number of the last one.
         last: u64,
+    },
+    /// An event does not come back from its encoding. The consumer goes on behind it.
+    Unreadable {
+        /// The number of the event.
+        number: u64,
+        /// What is wrong, for people to read.
+        cause: String,
     },
     /// The consumer has a higher number than the last event, as after the restore of a backup.
     Ahead {
@@ -119,8 +137,8 @@ impl From<JournalError> for Error {
         let JournalError::OtherSchema { expected, found, .. } = &error else {
             return Self::Journal(error);
         };
-        match [expected, found].map(|it| it.name.strip_prefix(MACHINE_PREFIX)) {
-            [Some(expected), Some(found)] => {
+        match [expected, found].map(|it| MachineFormat::split(&it.name)) {
+            [Some((_, expected)), Some((_, found))] => {
                 Self::OtherMachine { expected: expected.into(), found: found.into() }
             }
             _ => Self::BareJournal,
@@ -143,7 +161,13 @@ impl fmt::Display for CallError {
             }
             Self::KeyReused => f.write_str("a call with another input has this key"),
             Self::Applied => {
-                f.write_str("a call with this key was applied, but its output cannot be read")
+                f.write_str("a call with this key was applied, but its output is not kept")
+            }
+            Self::Unreadable { cause } => {
+                write!(
+                    f,
+                    "a call with this key was applied, but its output cannot be read: {cause}"
+                )
             }
         }
     }
@@ -153,19 +177,21 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             // The journal's own advice is for its own users.
-            Self::Journal(JournalError::NeedsNames) => f.write_str(
-                "inputs are recorded in postcard, which cannot hold a type with serde's `tag`, `untagged` or `flatten`",
-            ),
             Self::Journal(JournalError::OtherType { change, .. }) => write!(
                 f,
                 "the type of the inputs has changed: {change}; \
                  undo that, or choose a new schema, and name the old machine in `previous`"
             ),
             Self::Journal(JournalError::Mirrored { folder }) => {
-                write!(f, "{folder:?} is the copy of a NATS stream, which the builder's `stream` has to name")
+                write!(
+                    f,
+                    "{folder:?} is the copy of a NATS stream, which the builder's `stream` has to name"
+                )
             }
             Self::Journal(error) => error.fmt(f),
-            Self::BareJournal => f.write_str("the directory has a bare journal, and no state machine"),
+            Self::BareJournal => {
+                f.write_str("the directory has a bare journal, and no state machine")
+            }
             Self::OtherMachine { expected, found } => write!(
                 f,
                 "the directory has the machine {found:?}, not {expected:?}; \
@@ -187,12 +213,15 @@ impl fmt::Display for Error {
             }
             Self::Program(cause) => write!(f, "the machine cannot start: {cause}"),
             Self::Lost { first, last } => {
-                write!(f, "the events {first} to {last} are no longer kept, or cannot be read")
+                write!(f, "the events {first} to {last} are no longer kept")
+            }
+            Self::Unreadable { number, cause } => {
+                write!(f, "the event {number} cannot be read: {cause}")
             }
             Self::Ahead { last } => write!(f, "the events end earlier, at number {last}"),
-            Self::Standby => {
-                f.write_str("this process is a standby, which takes no calls, and has at most a stale state")
-            }
+            Self::Standby => f.write_str(
+                "this process is a standby, which takes no calls, and has at most a stale state",
+            ),
             Self::Closed => f.write_str("the machine has closed"),
         }
     }

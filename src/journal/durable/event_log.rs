@@ -1,4 +1,4 @@
-//! The last events, in CBOR.
+//! The last events, as stored values.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ const OVERHEAD_BYTES: usize = 32;
 pub(super) struct EventLog {
     /// The number of the last event.
     last: u64,
-    /// An event that cannot be encoded has no bytes.
+    /// An event that the first format could not encode has no bytes.
     kept: VecDeque<Arc<[u8]>>,
     bytes: usize,
 }
@@ -46,6 +46,16 @@ impl EventLog {
         }
         self.kept.push_back(event);
         self.last += 1;
+    }
+
+    /// Converts the events up to a number.
+    pub(super) fn convert(&mut self, up_to: u64, mut convert: impl FnMut(&[u8]) -> Vec<u8>) {
+        let count = up_to.saturating_sub(self.last_dropped()) as usize;
+        for event in self.kept.iter_mut().take(count).filter(|it| !it.is_empty()) {
+            self.bytes -= event.len();
+            *event = convert(event).into();
+            self.bytes += event.len();
+        }
     }
 
     /// Adds the events of a log that has gone on from this one.

@@ -1,13 +1,12 @@
 //! A consumer of the machine's events.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 
 use super::board::{Board, Published};
 use super::error::{Error, Result};
-use super::tracker::decode;
 use crate::codec::message::Message;
+use crate::codec::stored::Encoding;
 use crate::sync::{block_on, cooperative};
 
 /// Gets the events of a machine in order, each once and with its number. It never delays the machine.
@@ -17,7 +16,7 @@ use crate::sync::{block_on, cooperative};
 pub struct Events<E> {
     board: Arc<Board>,
     position: u64,
-    event: PhantomData<fn() -> E>,
+    encoding: Encoding<E>,
 }
 
 /// The bytes of the next event. None at the end.
@@ -25,7 +24,7 @@ type Found = Result<Option<Arc<[u8]>>>;
 
 impl<E: Message> Events<E> {
     pub(super) fn new(board: Arc<Board>, position: u64) -> Self {
-        Self { board, position, event: PhantomData }
+        Self { board, position, encoding: Encoding::new() }
     }
 
     /// Returns the number of the last event that was returned or lost.
@@ -41,8 +40,9 @@ impl<E: Message> Events<E> {
     ///
     /// # Errors
     ///
-    /// [`Lost`](Error::Lost), after which the next call goes on. [`Ahead`](Error::Ahead) for a position that the
-    /// machine has not reached. The error that has ended the machine, after its last event.
+    /// [`Lost`](Error::Lost) or [`Unreadable`](Error::Unreadable), after which the next call goes on.
+    /// [`Ahead`](Error::Ahead) for a position that the machine has not reached. The error that has ended the machine,
+    /// after its last event.
     pub fn recv(&mut self) -> Result<Option<(u64, E)>> {
         block_on(self.recv_async())
     }
@@ -79,8 +79,14 @@ impl<E: Message> Events<E> {
         let Some(bytes) = found? else { return Ok(None) };
         self.position += 1;
         let number = self.position;
-        let event = decode(&bytes);
-        Ok(Some((number, event.ok_or(Error::Lost { first: number, last: number })?)))
+        if bytes.is_empty() {
+            return Err(Error::Lost { first: number, last: number });
+        }
+        let event = self
+            .encoding
+            .read(&bytes)
+            .map_err(|it| Error::Unreadable { number, cause: it.to_string() })?;
+        Ok(Some((number, event)))
     }
 }
 

@@ -173,22 +173,24 @@ impl<M: StateMachine> Durable<M> {
             .into())
     }
 
-    /// Runs a function on the state. It sees each call that has returned in this process, and only stored ones.
+    /// Runs a function on the state. It sees each call that has returned in any process, and only stored ones.
     ///
     /// Reads run beside each other. No call is applied while one runs, so keep it short.
     ///
     /// # Blocking
     ///
-    /// Blocks the thread while the machine applies records, which it interrupts after each 200 µs.
+    /// Blocks the thread while the machine applies records, which it interrupts after each 200 µs. A writer whose
+    /// lease has run out may have a successor. Then a read waits as a call does, until the NATS servers answer, or the
+    /// writer gives up.
     ///
     /// # Errors
     ///
     /// [`Standby`](Error::Standby), [`Closed`](Error::Closed), or the error that has ended the machine.
     pub fn read<R>(&self, query: impl FnOnce(&M) -> R) -> Result<R> {
-        self.0.hub.read(false, query)
+        self.0.hub.read(query)
     }
 
-    /// [Reads](Self::read) the state in a task. The task yields while the machine applies records.
+    /// [Reads](Self::read) the state in a task. The task yields where that call would block.
     ///
     /// # Cancel safety
     ///
@@ -198,7 +200,7 @@ impl<M: StateMachine> Durable<M> {
     ///
     /// Those of [`read`](Self::read).
     pub async fn read_async<R>(&self, query: impl FnOnce(&M) -> R) -> Result<R> {
-        cooperative(self.0.hub.read_async(false, query)).await
+        cooperative(self.0.hub.read_async(query)).await
     }
 
     /// Runs a function on the state that this process has, also on a standby or after the close. It may lack calls.
@@ -212,7 +214,7 @@ impl<M: StateMachine> Durable<M> {
     /// The panic that has ended the machine. [`Standby`](Error::Standby) while a standby has no state: before the first
     /// writer, after a difference, and while it follows an earlier version.
     pub fn read_stale<R>(&self, query: impl FnOnce(&M) -> R) -> Result<R> {
-        self.0.hub.read(true, query)
+        self.0.hub.read_stale(query)
     }
 
     /// [Reads a state that may be stale](Self::read_stale), in a task.
@@ -225,7 +227,7 @@ impl<M: StateMachine> Durable<M> {
     ///
     /// Those of [`read_stale`](Self::read_stale).
     pub async fn read_stale_async<R>(&self, query: impl FnOnce(&M) -> R) -> Result<R> {
-        cooperative(self.0.hub.read_async(true, query)).await
+        cooperative(self.0.hub.read_stale_async(query)).await
     }
 
     /// Returns a consumer of the events after a number: first the kept ones, and then each new one.
@@ -296,11 +298,13 @@ impl<M: StateMachine> Durable<M> {
 
     /// Saves a snapshot with each call that has returned, and prunes. Returns the number of the snapshot.
     ///
-    /// The machine does that by itself. The call is for a program that wants one now, as before a backup.
+    /// The machine does that by itself. The call is for a program that wants one now, as before a backup. A new version,
+    /// of the machine or of this crate, saves none before its first record, so that the old one can still start.
     ///
     /// # Blocking
     ///
-    /// Blocks the thread until the snapshot is synced. Calls go on meanwhile.
+    /// Blocks the thread until the snapshot is synced. Calls go on meanwhile, except during a
+    /// [reload](super#snapshots-and-history).
     ///
     /// # Errors
     ///
@@ -308,7 +312,7 @@ impl<M: StateMachine> Durable<M> {
     pub fn save(&self) -> Result<Seq> {
         let status = &self.0.hub.board.status;
         let attempt = status.change(|it| {
-            it.wanted = (it.role == Some(Role::Writer)).then_some(it.applied);
+            it.is_save_wanted = it.role == Some(Role::Writer);
             it.attempts + 1
         });
         block_on(status.until(|it| match &it.attempted {
@@ -335,11 +339,12 @@ impl<M: StateMachine> Durable<M> {
 
     /// Applies and answers the submitted calls, saves a snapshot, and releases the directory. Returns the last number.
     ///
-    /// The machine closes for all handles. The call can be repeated.
+    /// With a NATS stream, it saves no snapshot, and gives up one that has begun: a standby takes over at once. The
+    /// machine closes for all handles. The call can be repeated.
     ///
     /// # Blocking
     ///
-    /// Blocks the thread until the snapshot is synced.
+    /// Blocks the thread until the snapshot is synced, or the lease is released.
     ///
     /// # Errors
     ///
@@ -374,7 +379,8 @@ impl<M: StateMachine> Drop for Owner<M> {
         board.request_close();
         // A waker can own the handle. The machine's threads must not wait for themselves.
         let status = board.status.lock();
-        let is_own_thread = [status.keeper, status.writer].contains(&Some(thread::current().id()));
+        let is_own_thread =
+            [status.keeper, status.writer, status.renewer].contains(&Some(thread::current().id()));
         drop(status);
         if !is_own_thread {
             block_on(board.clone().ended()).ok();

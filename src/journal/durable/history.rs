@@ -3,26 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::call::Call;
+use super::call_codec::CallCodec;
 use super::error::{Error, Result};
-use super::settings::{Limits, Unsaved};
+use super::schedule::Load;
+use super::settings::Limits;
 use super::snapshot::Snapshot;
-use super::tracker::Tracker;
+use super::tracker::{Point, Tracker};
 use crate::Seq;
 use crate::codec::message::Message;
-use crate::codec::named::Postcard;
 use crate::engine::now;
-use crate::journal::entry::{Entry, MACHINE_PREFIX};
-use crate::journal::error::Error as JournalError;
+use crate::journal::entry::{Entry, MachineFormat, Schema};
+use crate::journal::error::{Error as JournalError, Result as JournalResult};
 use crate::journal::files::{Cursor, Folder};
 use crate::journal::raw::Raw;
 use crate::journal::reader::Reader;
 #[cfg(feature = "jetstream")]
 use crate::journal::stream::Mirror;
-
-/// Returns the schema of a machine's journal.
-pub(super) fn journal_schema(machine: &str) -> String {
-    format!("{MACHINE_PREFIX}{machine}")
-}
 
 /// Where records come from.
 #[derive(Clone)]
@@ -32,30 +29,44 @@ pub(super) enum Source {
     Mirror(Arc<Mirror>),
 }
 
-/// The records of one version of the machine.
-pub(super) struct Records<T> {
+/// The records of one version of the machine, in each format.
+pub(super) struct Records<I, O> {
     source: Source,
-    schema: String,
+    machine: &'static str,
+    format: MachineFormat,
+    /// The number of the last record that a reader has returned.
     after: Seq,
     /// None until a record is asked for, since another version may have written the last one.
-    reader: Option<Reader<T>>,
-    returned: Option<Entry<T>>,
+    reader: Option<Reader<Call<I, O>>>,
+    returned: Option<Entry<Call<I, O>>>,
 }
 
-impl<T: Message> Records<T> {
+impl<I: Message, O: 'static> Records<I, O> {
     /// Returns the next entry. Without a timeout, it does not wait.
-    pub(super) fn next(&mut self, timeout: Option<Duration>) -> Result<Option<Entry<T>>> {
+    pub(super) fn next(&mut self, timeout: Option<Duration>) -> Result<Option<Entry<Call<I, O>>>> {
         if let Some(entry) = self.returned.take() {
             return Ok(Some(entry));
         }
-        if self.reader.is_none() {
-            self.reader = self.open(timeout)?;
+        loop {
+            let entry = self.receive(timeout);
+            if let Err(JournalError::OtherSchema { found, .. }) = &entry
+                && let Some((format, machine)) = MachineFormat::split(&found.name)
+                && machine == self.machine
+                && format != self.format
+            {
+                self.format = format;
+                self.reader = None;
+                continue;
+            }
+            if let Ok(Some(entry)) = &entry {
+                self.after = entry.seq;
+            }
+            return Ok(entry?);
         }
-        self.reader.as_mut().map_or(Ok(None), |reader| receive(reader, timeout))
     }
 
     /// Has the next call return this entry again.
-    pub(super) fn put_back(&mut self, entry: Entry<T>) {
+    pub(super) fn put_back(&mut self, entry: Entry<Call<I, O>>) {
         self.returned = Some(entry);
     }
 
@@ -63,22 +74,29 @@ impl<T: Message> Records<T> {
         self.reader.as_ref().map_or(0, Reader::bytes)
     }
 
-    /// Returns none if the journal ends with another version, and no record comes.
-    fn open(&self, timeout: Option<Duration>) -> Result<Option<Reader<T>>> {
+    fn receive(&mut self, timeout: Option<Duration>) -> JournalResult<Option<Entry<Call<I, O>>>> {
+        if self.reader.is_none() {
+            self.reader = self.open(timeout)?;
+        }
+        self.reader.as_mut().map_or(Ok(None), |reader| receive(reader, timeout))
+    }
+
+    /// Returns none if the journal ends with another version or format, and no record comes.
+    fn open(&self, timeout: Option<Duration>) -> JournalResult<Option<Reader<Call<I, O>>>> {
+        let (schema, codec) =
+            (self.format.schema(self.machine), || CallCodec::new::<I>(self.format));
         match &self.source {
             #[cfg(feature = "jetstream")]
-            Source::Mirror(mirror) => {
-                Ok(Some(mirror.read_after(&self.schema, Postcard, self.after)?))
-            }
+            Source::Mirror(mirror) => mirror.read_after(&schema, codec(), self.after).map(Some),
             Source::Files(folder) => {
-                let open = || folder.reader(&self.schema, Postcard, self.after);
+                let open = || folder.reader(&schema, codec(), self.after);
                 match open() {
                     Err(JournalError::OtherSchema { .. }) => {}
-                    reader => return Ok(Some(reader?)),
+                    reader => return reader.map(Some),
                 }
                 let cursor = Cursor::open(folder.clone(), None, self.after)?;
                 let next = receive(&mut Reader::new(cursor, Arc::new(Raw), None)?, timeout)?;
-                Ok(next.map(|_| open()).transpose()?)
+                next.map(|_| open()).transpose()
             }
         }
     }
@@ -87,26 +105,26 @@ impl<T: Message> Records<T> {
 fn receive<T: 'static>(
     reader: &mut Reader<T>,
     timeout: Option<Duration>,
-) -> Result<Option<Entry<T>>> {
-    Ok(match timeout {
-        Some(timeout) => reader.recv_timeout(timeout)?,
-        None => reader.try_recv()?,
-    })
+) -> JournalResult<Option<Entry<T>>> {
+    match timeout {
+        Some(timeout) => reader.recv_timeout(timeout),
+        None => reader.try_recv(),
+    }
 }
 
 pub(super) struct History {
     source: Source,
     /// None once its state is decoded.
     pub(super) snapshot: Option<Snapshot>,
-    pub(super) snapshot_bytes: u64,
+    /// The last record of that snapshot.
+    pub(super) start: Point,
+    /// How long it has taken to read and decode the snapshot.
+    pub(super) loading: Duration,
     pub(super) tracker: Tracker,
     /// A replay ends here, or at the end of the mirror.
-    up_to: Seq,
-    pub(super) unsaved: Unsaved,
-    /// A snapshot at the last record, if an earlier version has written that.
-    pub(super) boundary: Option<Vec<u8>>,
-    /// Whether a writer will start behind the replay, and so needs that snapshot.
-    pub(super) is_for_writer: bool,
+    pub(super) up_to: Seq,
+    /// The records that were replayed.
+    pub(super) replayed: Load,
     /// Gets the position before each record, and can end the replay.
     pub(super) on_progress: Box<dyn FnMut(Seq) -> Result>,
 }
@@ -119,68 +137,96 @@ impl History {
         up_to: Seq,
         limits: Option<Limits>,
     ) -> Result<Self> {
-        let Some((seq, bytes)) = folder.snapshot_at(up_to)? else {
-            return Err(lack_of_snapshot(folder)?);
+        let began = now();
+        let found = match folder.snapshot_at(up_to)? {
+            Some(found) => found,
+            // The first snapshot may have come meanwhile.
+            None => {
+                let error = lack_of_snapshot(folder)?;
+                folder.snapshot_at(up_to)?.ok_or(error)?
+            }
         };
-        let snapshot_bytes = bytes.len() as u64;
-        let (snapshot, tracker) = Snapshot::parse(seq, bytes, limits)?;
+        let (snapshot, tracker) = Snapshot::parse(found.0, found.1, limits)?;
         Ok(Self {
             source,
             snapshot: Some(snapshot),
-            snapshot_bytes,
-            unsaved: Unsaved::since(tracker.point.time),
+            start: tracker.point,
+            loading: now() - began,
             tracker,
             up_to,
-            boundary: None,
-            is_for_writer: false,
+            replayed: Load::default(),
             on_progress: Box::new(|_| Ok(())),
         })
     }
 
     /// Passes the next records to `apply`, which have to be those of this machine. Returns the later ones.
-    pub(super) fn replay<T: Message>(
+    pub(super) fn replay<I: Message, O: 'static>(
         &mut self,
-        machine: &str,
-        mut apply: impl FnMut(&mut Tracker, Entry<T>) -> Result,
-    ) -> Result<Records<T>> {
+        machine: &'static str,
+        mut apply: impl FnMut(&mut Tracker, Entry<Call<I, O>>) -> Result,
+    ) -> Result<Records<I, O>> {
         let mut records = Records {
             source: self.source.clone(),
-            schema: journal_schema(machine),
+            machine,
+            format: MachineFormat::NEWEST,
             after: self.tracker.point.seq,
             reader: None,
             returned: None,
         };
-        let timeout = (!matches!(self.source, Source::Files(_))).then_some(Duration::MAX);
+        let mut began = now();
         while self.tracker.point.seq < self.up_to {
             let last = self.tracker.point.seq;
             (self.on_progress)(last)?;
             let bytes_before = records.bytes();
-            let entry = match records.next(timeout)? {
+            let entry = match records.next(None)? {
                 Some(entry) => entry,
-                None if timeout.is_some() => break,
-                None => return Err(JournalError::Ahead { last }.into()),
+                None if matches!(self.source, Source::Files(_)) => {
+                    return Err(JournalError::Ahead { last }.into());
+                }
+                None => {
+                    let Some(entry) = records.next(Some(Duration::MAX))? else { break };
+                    began = now();
+                    entry
+                }
             };
             if entry.seq > self.up_to {
                 records.put_back(entry);
                 break;
             }
 
-            let began = now();
             apply(&mut self.tracker, entry)?;
-            self.unsaved.work += now() - began;
-            self.unsaved.bytes += records.bytes() - bytes_before;
-            self.unsaved.records += 1;
+            let ended = now();
+            let work = ended - std::mem::replace(&mut began, ended);
+            // Another format has another reader, which counts from 0.
+            self.replayed +=
+                Load { work, bytes: records.bytes().saturating_sub(bytes_before), records: 1 };
         }
         Ok(records)
+    }
+
+    /// Returns about how much of the replay comes after a later snapshot. A standby has followed for a long time.
+    pub(super) fn replayed_after(&self, snapshot: Seq) -> Load {
+        let numbers_after =
+            |seq: Seq| self.tracker.point.seq.get().saturating_sub(seq.get()) as f64;
+        self.replayed
+            .share((numbers_after(snapshot) / numbers_after(self.start.seq).max(1.0)).min(1.0))
     }
 }
 
 /// Returns why a folder has no snapshot that is old enough.
 fn lack_of_snapshot(folder: &Folder) -> Result<Error> {
     let cursor = Cursor::open(folder.clone(), None, Seq::MAX)?;
+    let schema = cursor.schema();
+    if MachineFormat::split(&schema.name).is_none() && *schema != Schema::UNSET {
+        return Ok(Error::BareJournal);
+    }
+    let has_records = folder.last_record()? > Seq::ZERO;
     Ok(match folder.snapshots()?.first() {
-        _ if !cursor.schema().name.starts_with(MACHINE_PREFIX) => Error::BareJournal,
         Some(&first) => JournalError::Pruned { first }.into(),
-        None => Error::Snapshot { seq: Seq::ZERO, cause: "the directory has no snapshot".into() },
+        None if has_records => {
+            Error::Snapshot { seq: Seq::ZERO, cause: "the directory has no snapshot".into() }
+        }
+        // The first writer is making the first state.
+        None => JournalError::NoJournal { folder: folder.path().into() }.into(),
     })
 }

@@ -6,7 +6,7 @@ use super::call::Call;
 use super::machine::StateMachine;
 use super::pending::Caller;
 use super::step::CallOf;
-use crate::codec::named::AnyError;
+use crate::codec::error::AnyError;
 use crate::journal::builder::Builder;
 use crate::{Engine, Receiver};
 

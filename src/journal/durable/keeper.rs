@@ -6,25 +6,30 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::board::Store;
+use super::call_codec::CallCodec;
+use super::deep::Deep;
 use super::error::{Error, Result};
-use super::history::{History, Source, journal_schema};
+use super::history::{History, Source};
 use super::hub::Hub;
 use super::inputs::{Inputs, MakeInputs};
 use super::live::Live;
 use super::machine::StateMachine;
+use super::recovery::check_schemas;
 use super::saving::Term;
+use super::schedule::Schedule;
 use super::settings::{Repairs, Settings};
-use super::snapshot::Draft;
+use super::snapshot::{Front, Origin, assemble};
+use super::state::{encode, reload_for_upgrade, reload_up_to};
 use super::step::CallOf;
 use super::tracker::{Point, Tracker};
+use super::turnstile::Turnstile;
 use crate::base::log;
 use crate::codec::error::panic_message;
-use crate::codec::named::Postcard;
+use crate::engine::now;
 use crate::journal::builder::Builder;
-use crate::journal::entry::MACHINE_PREFIX;
+use crate::journal::entry::MachineFormat;
+use crate::journal::error::Error as JournalError;
 use crate::journal::files::Folder;
 use crate::journal::handle::Journal;
 use crate::journal::stats::Stats;
@@ -33,8 +38,10 @@ use crate::journal::stream::Stream;
 use crate::sync::{block_on, block_on_timeout};
 use crate::{Engine, Seq};
 
-/// A failed snapshot is tried again after this time.
+/// A failed snapshot is tried again after this time at the earliest.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
+/// An attempt can pause the calls, and replays ever more. So the pause is also so many times as long as the attempt.
+const RETRY_FACTOR: u32 = 4;
 
 /// The first state: its function, and then its snapshot, which a takeover may fail to save.
 pub(super) enum First<M> {
@@ -76,17 +83,19 @@ impl<M: StateMachine> Keeper<M> {
         }
         hub.board.set_store(None);
         hub.set_gate(end.clone().and(Err(Error::Closed)));
+        hub.wake_readers();
         hub.board.end(end);
     }
 
     fn run_terms(&mut self) -> Result<Seq> {
+        check_schemas::<M>(&mut Vec::new())?;
         #[cfg(feature = "jetstream")]
         if let Some(stream) = self.stream.take() {
             return self.run_terms_of(&stream);
         }
-        let mut journal = self.folder.clone().open(&journal_schema(M::SCHEMA), Postcard)?;
+        let mut journal = self.folder.clone().open(&schema::<M>(), codec::<M>())?;
         let history = self.recover(&mut journal, None)?;
-        self.serve(journal, history, false)
+        self.serve(journal, history)
     }
 
     #[cfg(feature = "jetstream")]
@@ -95,7 +104,7 @@ impl<M: StateMachine> Keeper<M> {
         let mut first_snapshot = Seq::ZERO;
         loop {
             let error = match self.take_over(stream, first_snapshot) {
-                Ok((journal, history)) => match self.serve(journal, history, true) {
+                Ok((journal, history)) => match self.serve(journal, history) {
                     Err(error) if error.is_lost_lease() && board.check_open().is_ok() => error,
                     end => return end,
                 },
@@ -132,18 +141,18 @@ impl<M: StateMachine> Keeper<M> {
             &self.settings,
             first_snapshot,
         )?;
-        let mut journal = mirror.open_journal(&journal_schema(M::SCHEMA), Postcard)?;
+        let mut journal = mirror.open_journal(&schema::<M>(), codec::<M>())?;
         let history = self.recover(&mut journal, followed)?;
         Ok((journal, history))
     }
 
-    /// Brings the state to the end of the journal, unless a standby has done that. Saves what the start needs.
+    /// Brings the state to the end of the journal, unless a standby has done that.
     fn recover(
         &mut self,
         journal: &mut Builder<CallOf<M>>,
         followed: Option<History>,
     ) -> Result<History> {
-        if !journal.stored_schema().name.starts_with(MACHINE_PREFIX) {
+        if MachineFormat::split(&journal.stored_schema().name).is_none() {
             return Err(Error::BareJournal);
         }
         let (folder, last) = (self.folder.clone(), journal.last());
@@ -167,18 +176,21 @@ impl<M: StateMachine> Keeper<M> {
             }
         };
 
-        // The next replay begins behind an earlier version, and behind a repair.
-        if folder.snapshots()?.pop() < Some(last) {
-            if let Some(bytes) = history.boundary.take() {
-                journal.save(last, &bytes)?;
-            } else if history.tracker.is_repaired {
-                let draft = self
-                    .hub
-                    .read(true, |machine| Draft::new(M::SCHEMA, &history.tracker, machine))??;
-                journal.save(last, &draft.read_back::<M>()?)?;
+        // A restart loads the newest snapshot, while a standby has followed past it.
+        let tracker = &mut history.tracker;
+        tracker.repairs = Repairs::default();
+        let newest = folder.snapshots()?.pop().unwrap_or_default();
+        let Front { version, origin } = Front::of(&folder, newest)?;
+        self.hub.change(|state| {
+            if version == Some(tracker.version) {
+                tracker.has_differed |= origin.has_differed;
+                reload_up_to(state, tracker, if newest == last { origin.reloads } else { 0 })?;
             }
-        }
-        history.tracker.repairs = Repairs::default();
+            if journal.stored_schema().name == MachineFormat::First.schema(M::SCHEMA) {
+                reload_for_upgrade(state, tracker);
+            }
+            Ok(())
+        })?;
         Ok(history)
     }
 
@@ -187,25 +199,31 @@ impl<M: StateMachine> Keeper<M> {
             self.first.take_if(|it| matches!(it, First::Function(_)))
         {
             let tracker = Tracker::new(Point::first(self.folder.now()), None);
-            let draft = Draft::new(M::SCHEMA, &tracker, &make())?;
-            self.first = Some(First::Snapshot(draft.read_back::<M>()?));
+            let state = encode(&*Deep::new(make()), Seq::ZERO)?.bytes;
+            self.first =
+                Some(First::Snapshot(assemble(M::SCHEMA, &tracker, Origin::default(), state)));
         }
         match &self.first {
             Some(First::Snapshot(bytes)) => Ok(bytes),
-            _ => Err(Error::of_program("the directory has lost its first state")),
+            _ => Err(lost_first_state()),
         }
     }
 
     /// Runs a writer until it ends. Returns its last number.
-    fn serve(
-        &mut self,
-        journal: Builder<CallOf<M>>,
-        history: History,
-        has_stream: bool,
-    ) -> Result<Seq> {
-        let (hub, last) = (self.hub.clone(), journal.last());
-        let settings = self.settings.within(journal.stream_bytes_max()?);
-        let engine = Engine::builder().start_after(last).build().map_err(Error::of_program)?;
+    fn serve(&mut self, journal: Builder<CallOf<M>>, history: History) -> Result<Seq> {
+        let upstream = journal.upstream();
+        let settings =
+            self.settings.within(upstream.as_ref().map_or(Ok(None), |it| it.bytes_max())?);
+        if let Some(upstream) = upstream {
+            // The stream must not keep the hub, which owns the journal.
+            let hub = Arc::downgrade(&self.hub);
+            upstream.on_renewal(Box::new(move |end| {
+                hub.upgrade().into_iter().for_each(|hub| hub.renew_lease(end))
+            }));
+        }
+
+        let engine =
+            Engine::builder().start_after(journal.last()).build().map_err(Error::of_program)?;
         let channel = engine.options().name("calls").capacity(settings.capacity).channel();
         let (calls, input) = channel.map_err(Error::of_program)?;
         let journal = journal.segment_bytes(settings.segment_bytes() as u32);
@@ -216,20 +234,60 @@ impl<M: StateMachine> Keeper<M> {
             None => (journal.input(input.unordered(), |call| call), Box::new(()) as _),
         };
 
-        let History { tracker, unsaved, snapshot_bytes, .. } = history;
-        hub.board.status.lock().snapshot_bytes = snapshot_bytes;
-        let tracker = Arc::new(Mutex::new(tracker));
+        let (is_repaired, loaded, loading) =
+            (history.tracker.is_repaired, history.start.seq, history.loading);
+        let mut term = self.start_term(journal, &engine, history, settings)?;
+        let calls = Arc::new(calls.into_shared());
+        // A standby that has followed past a snapshot has seen that the writers save.
+        let is_overdue =
+            term.saved == loaded && self.hub.board.status.lock().schedule.is_overdue(loading);
+        let end = prepare(&mut term, is_repaired, is_overdue).and_then(|()| {
+            term.hub.open_gate(calls.clone());
+            // The purge of a stream takes a while, so no call waits for it.
+            if term.has_stream() {
+                term.prune();
+            }
+            keep_saving(&mut term)?;
+            if term.has_stream() { Ok(()) } else { term.save_live(false).map(drop) }
+        });
+
+        // A sync that has found the disk full cannot be repeated. The next start needs the space.
+        if let Err(Error::Journal(JournalError::Full { .. })) = &end
+            && term.journal.failure().is_some()
+        {
+            term.folder().free_space();
+        }
+        let closed = term.journal.close();
+        end.and_then(|()| Ok(closed?))
+    }
+
+    /// Starts the writer, and waits until it has fired the overdue timers.
+    fn start_term(
+        &self,
+        journal: Builder<CallOf<M>>,
+        engine: &Engine,
+        history: History,
+        settings: Settings,
+    ) -> Result<Term<M>> {
+        let (hub, last) = (self.hub.clone(), journal.last());
+        let newest = self.folder.snapshot_sizes()?.pop().ok_or_else(lost_first_state)?;
+        let unsaved = history.replayed_after(newest.seq);
+        hub.board.status.lock().schedule =
+            Schedule::new(settings.clone(), unsaved, history.start.time, newest.bytes);
+        let inherited =
+            if journal.stored_schema().name == schema::<M>() { Seq::ZERO } else { last };
+
+        let turnstile = Arc::new(Turnstile::new(history.tracker));
+        let has_stream = journal.upstream().is_some();
         let live = Live::new(
             hub.clone(),
-            tracker.clone(),
+            turnstile.clone(),
             self.folder.clone(),
-            settings.clone(),
-            unsaved,
+            settings.limits,
             has_stream,
         )?;
         let is_overdue = live.next_timer().is_some_and(|deadline| deadline <= self.folder.now());
-        let saved = self.folder.snapshots()?.pop().unwrap_or_default();
-        let journal = Arc::new(journal.start_with(&engine, Some(Box::new(live)))?);
+        let journal = Arc::new(journal.start_with(engine, Some(Box::new(live)))?);
         hub.board.status.lock().writer = Some(journal.running.writer.id());
         hub.board.set_store(Some(journal.clone()));
 
@@ -241,38 +299,79 @@ impl<M: StateMachine> Keeper<M> {
                     .until(|it| (it.applied.seq > last || it.writer_end.is_some()).then_some(())),
             );
         }
-        let calls = Arc::new(calls.into_shared());
-        hub.open_gate(calls.clone());
-
-        let mut term = Term { hub, journal, tracker, settings, saved };
-        let end = keep_saving(&mut term).and_then(|()| term.save_live());
-        if let Some(upstream) = &term.journal.running.upstream {
-            upstream.release();
-        }
-        let closed = term.journal.close();
-        end.and_then(|_| Ok(closed?))
+        Ok(Term {
+            hub,
+            journal,
+            turnstile,
+            settings,
+            saved: newest.seq,
+            inherited,
+            pruned: Seq::ZERO,
+        })
     }
 }
 
-/// Makes the snapshots that are asked for, until the writer has ended.
+fn schema<M: StateMachine>() -> String {
+    MachineFormat::NEWEST.schema(M::SCHEMA)
+}
+
+fn codec<M: StateMachine>() -> CallCodec {
+    CallCodec::new::<M::Input>(MachineFormat::NEWEST)
+}
+
+fn lost_first_state() -> Error {
+    Error::of_program("the directory has lost its first state")
+}
+
+/// Saves and prunes what a start has to, before it takes calls.
+fn prepare<M: StateMachine>(term: &mut Term<M>, is_repaired: bool, is_overdue: bool) -> Result {
+    if !term.has_stream() {
+        term.prune();
+    }
+    if is_repaired {
+        // The next replay has to begin after the repair, whichever version has written that record.
+        term.inherited = Seq::ZERO;
+        match term.save_live(true) {
+            // The writer has ended, and tells why.
+            Ok(_) | Err(Error::Closed) => {}
+            Err(error) => return Err(error),
+        }
+    } else if is_overdue {
+        // The schedule keeps a failure, and refuses the calls if the state is at fault.
+        term.save_live(false).ok();
+    }
+    Ok(())
+}
+
+/// Makes the snapshots that are due or asked for, until the writer has ended.
 fn keep_saving<M: StateMachine>(term: &mut Term<M>) -> Result {
     let board = term.hub.board.clone();
-    let mut pause = Duration::MAX;
+    let mut retry_pause = RETRY_PAUSE;
     loop {
-        let has_work =
-            board.status.until(|it| (it.writer_end.is_some() || it.wanted.is_some()).then_some(()));
-        block_on_timeout(pause, has_work);
+        let has_failed = board.status.lock().schedule.has_failed();
+        let has_work = board.status.until(|it| {
+            let is_due =
+                !it.is_closing && (it.is_save_wanted || it.schedule.is_due(it.applied.time));
+            (is_due || it.writer_end.is_some()).then_some(())
+        });
+        let is_retry =
+            block_on_timeout(if has_failed { retry_pause } else { Duration::MAX }, has_work)
+                .is_none();
 
         let mut status = board.status.lock();
-        let point = status.wanted.take().unwrap_or(status.applied);
         if let Some(end) = status.writer_end.take() {
             return end;
         }
+        if is_retry && !status.schedule.can_retry() {
+            continue;
+        }
+        status.is_save_wanted = false;
         status.attempts += 1;
         drop(status);
 
-        let saved = term.save_at(point);
-        pause = if saved.is_ok() { Duration::MAX } else { RETRY_PAUSE };
+        let began = now();
+        let saved = term.save();
+        retry_pause = RETRY_PAUSE.max((now() - began) * RETRY_FACTOR);
         board.status.change(|status| status.attempted = Some((status.attempts, saved)));
     }
 }

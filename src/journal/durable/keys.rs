@@ -10,9 +10,10 @@ use std::sync::Arc;
 use fnv::FnvHasher;
 
 use super::call::Key;
+use super::error::Refusal;
 use super::settings::Limits;
 
-pub(super) const KEY_BYTES_MAX: usize = 255;
+const KEY_BYTES_MAX: usize = 255;
 /// No key leaves before it is older than so many seconds.
 const AGE_MIN: u32 = 60;
 /// What a key counts beside its text and its output.
@@ -25,7 +26,7 @@ pub(super) struct Kept {
     /// How many upgrades the machine had behind it. Only inputs of one version can be compared.
     pub(super) version: u32,
     pub(super) input_digest: u64,
-    /// In CBOR; empty if it cannot be encoded. None if the record was skipped.
+    /// A stored value; empty if the first format could not encode it. None if the record was skipped.
     pub(super) output: Option<Box<[u8]>>,
 }
 
@@ -89,6 +90,20 @@ impl Keys {
         }
     }
 
+    /// Converts the outputs of the versions before this one.
+    pub(super) fn convert_outputs(
+        &mut self,
+        version: u32,
+        mut convert: impl FnMut(&[u8]) -> Vec<u8>,
+    ) {
+        let earlier = self.queue.iter_mut().filter(|kept| kept.version < version);
+        for output in earlier.filter_map(|kept| kept.output.as_mut()).filter(|it| !it.is_empty()) {
+            self.bytes -= output.len();
+            *output = convert(output).into();
+            self.bytes += output.len();
+        }
+    }
+
     /// Drops old keys until a further one fits beside so many that are on their way. Returns whether it does.
     pub(super) fn make_room(&mut self, uptime: u32, coming: usize, limits: &Limits) -> bool {
         while self.queue.len() + coming >= limits.keys || self.bytes >= limits.key_bytes {
@@ -114,6 +129,10 @@ impl Keys {
         self.dropped += 1;
         self.bytes -= oldest.bytes();
     }
+}
+
+pub(super) fn check_text(text: &str) -> Result<(), Refusal> {
+    if (1..=KEY_BYTES_MAX).contains(&text.len()) { Ok(()) } else { Err(Refusal::BadKey) }
 }
 
 fn index_of(text: &str) -> usize {

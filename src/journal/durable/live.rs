@@ -4,39 +4,44 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
-use parking_lot::Mutex;
-
+use super::call::Call;
+use super::deep::Deep;
 use super::error::{CallError, Error, Refusal, Result};
 use super::hub::Hub;
-use super::keys::{KEY_BYTES_MAX, Kept};
-use super::machine::{Context, StateMachine};
+use super::keys::check_text;
+use super::machine::StateMachine;
 use super::pending::Caller;
-use super::settings::{Settings, Unsaved};
+use super::schedule::{Load, Pace};
+use super::settings::Limits;
 use super::state_lock::TURN;
-use super::step::{CallOf, catching_at, step};
-use super::tracker::{Tracker, decode, digest_of_input};
+use super::step::{CallOf, Stepper, catching_at};
+use super::tracker::{Tracker, digest_of_input};
+use super::turnstile::Turnstile;
 use crate::Seq;
-use crate::codec::described;
 use crate::engine::now;
 use crate::journal::entry::{Entry, Record};
 use crate::journal::error::{Error as JournalError, Result as JournalResult};
 use crate::journal::files::Folder;
-use crate::journal::stats::Role;
+use crate::journal::stats::{Role, Synced};
 use crate::journal::writer::{Admission, Applier};
+use crate::sync::block_on_timeout;
 
 /// If a tick leaves a timer due, the next one comes after this time. So a wrong `on_timer` does not fill the disk.
 const TICK_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Live<M: StateMachine> {
     hub: Arc<Hub<M>>,
-    /// The writer holds it while it applies a block. The keeper takes it to save the live state.
-    tracker: Arc<Mutex<Tracker>>,
-    settings: Settings,
+    turnstile: Arc<Turnstile>,
+    limits: Limits,
     has_stream: bool,
     uptime: Uptime,
-    cx: Context<M>,
+    stepper: Stepper<M>,
+    /// When the first record of the open block was admitted.
+    opened_at: Instant,
+    /// Whether a message is admitted, and not yet in the block. The block before it can end meanwhile.
+    is_admitting: bool,
     /// The records of the open block.
     block: VecDeque<(Seq, Record<CallOf<M>>)>,
     /// The place of each key in that block.
@@ -46,7 +51,11 @@ pub(super) struct Live<M: StateMachine> {
     /// The callers of the applied inputs, and their outputs. They wait until the state is unlocked.
     callers: Vec<Caller<M::Output>>,
     outputs: Vec<M::Output>,
-    unsaved: Unsaved,
+    /// Why the state cannot be saved, while that refuses new calls.
+    unsavable: Option<String>,
+    pace: Pace,
+    /// Where the times of the pace begin.
+    began: Instant,
     next_timer: Option<SystemTime>,
     panic: Option<Error>,
 }
@@ -68,6 +77,8 @@ impl Uptime {
 struct News {
     for_keeper: bool,
     for_consumers: bool,
+    /// How long the writer has to pause for a snapshot that is under way.
+    pause: Option<Duration>,
 }
 
 /// What a key says of its input.
@@ -82,13 +93,12 @@ impl<M: StateMachine> Live<M> {
     /// Takes over the recovered state, and publishes its events and its position.
     pub(super) fn new(
         hub: Arc<Hub<M>>,
-        shared_tracker: Arc<Mutex<Tracker>>,
+        turnstile: Arc<Turnstile>,
         folder: Folder,
-        settings: Settings,
-        unsaved: Unsaved,
+        limits: Limits,
         has_stream: bool,
     ) -> Result<Self> {
-        let tracker = shared_tracker.lock();
+        let tracker = turnstile.lock();
         hub.board.events.change(|events| {
             events.log = tracker.events.clone();
             events.is_current = true;
@@ -97,20 +107,24 @@ impl<M: StateMachine> Live<M> {
             next_timer: hub
                 .change(|machine| catching_at(tracker.point.seq, || machine.next_timer()))?,
             hub,
-            tracker: shared_tracker.clone(),
-            settings,
+            turnstile: turnstile.clone(),
+            limits,
             has_stream,
             uptime: Uptime { before: tracker.keys.uptime(), began: folder.monotonic(), folder },
-            cx: Context::new(),
+            stepper: Stepper::new(),
+            opened_at: now(),
+            is_admitting: false,
             block: VecDeque::new(),
             open_keys: HashMap::new(),
             repeats: Vec::new(),
             callers: Vec::new(),
             outputs: Vec::new(),
-            unsaved,
+            unsavable: None,
+            pace: Pace::default(),
+            began: now(),
             panic: None,
         };
-        live.publish(&tracker, Duration::ZERO);
+        live.publish(&tracker, Duration::ZERO, Load::default());
         Ok(live)
     }
 
@@ -119,69 +133,103 @@ impl<M: StateMachine> Live<M> {
     }
 
     fn look_up(&self, call: &mut CallOf<M>) -> Result<Lookup<M::Output>, CallError> {
-        let Some(key) = &mut call.key else { return Ok(Lookup::New) };
-        if key.text.is_empty() || key.text.len() > KEY_BYTES_MAX {
-            return Err(Refusal::BadKey.into());
-        }
+        let (Some(key), Record::Message(input)) = (&mut call.key, &call.record) else {
+            return Ok(Lookup::New);
+        };
+        check_text(&key.text)?;
         if let Some(&place) = self.open_keys.get(&key.text)
-            && let (_, Record::Message(first)) = &self.block[place]
+            && let (_, Record::Message(Call { record: Record::Message(first), .. })) =
+                &self.block[place]
         {
-            let is_same = digest_of_input(&first.input) == digest_of_input(&call.input);
-            return if is_same { Ok(Lookup::Open) } else { Err(CallError::KeyReused) };
+            let is_repeat = self.stepper.is_repeat(input, digest_of_input(first));
+            return if is_repeat { Ok(Lookup::Open) } else { Err(CallError::KeyReused) };
         }
 
-        let mut tracker = self.tracker.lock();
+        let mut tracker = self.turnstile.lock();
         if let Some(kept) = tracker.keys.get(&key.text) {
-            if kept.version == tracker.version && kept.input_digest != digest_of_input(&call.input)
-            {
-                return Err(CallError::KeyReused);
-            }
-            return Ok(Lookup::Applied(first_answer(kept)));
+            return match self.stepper.answer_repeat(kept, tracker.version, input) {
+                Err(CallError::KeyReused) => Err(CallError::KeyReused),
+                answer => Ok(Lookup::Applied(answer)),
+            };
         }
         key.uptime = self.uptime.now();
-        if tracker.keys.make_room(key.uptime, self.open_keys.len(), &self.settings.limits) {
+        if tracker.keys.make_room(key.uptime, self.open_keys.len(), &self.limits) {
             Ok(Lookup::New)
         } else {
             Err(Refusal::TooManyKeys.into())
         }
     }
 
-    /// Applies records of the block until it is the turn of the readers.
+    /// Fails for a new call while the state cannot be saved. A further input has no caller who could try again.
+    fn check_savable(&self, call: &CallOf<M>) -> Result<(), CallError> {
+        match &self.unsavable {
+            Some(cause) if call.caller.exists() => {
+                Err(Refusal::Unsavable { cause: cause.clone() }.into())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Asks before each block whether the schedule refuses new calls.
+    fn update_refusal(&mut self) {
+        if self.block.is_empty() {
+            self.unsavable = self.hub.board.status.lock().schedule.refusal().map(String::from);
+        }
+    }
+
+    /// Opens the block for its first record, and has that tell what has happened since the last one.
+    fn open_block(&mut self, call: &mut CallOf<M>) {
+        let tracker = self.turnstile.open_block();
+        call.digest = Some(tracker.point.digest);
+        call.reloads = tracker.reloads;
+        self.opened_at = now();
+    }
+
+    /// Applies records of the block until it is the turn of the readers. `load` is what the block has cost before.
     fn apply_some(
         &mut self,
         machine: &mut M,
         tracker: &mut Tracker,
         time: SystemTime,
+        mut load: Load,
     ) -> Result<News> {
         let began = now();
         let (mut took, mut ends_with_tick) = (Duration::ZERO, false);
         while took < TURN
             && let Some((seq, mut record)) = self.block.pop_front()
         {
-            ends_with_tick = matches!(record, Record::Tick);
-            if let Record::Message(call) = &mut record {
+            ends_with_tick =
+                matches!(record, Record::Tick | Record::Message(Call { record: Record::Tick, .. }));
+            if let Record::Message(call) = &mut record
+                && call.input().is_some()
+            {
                 self.callers.push(call.caller.take_for_block());
             }
-            self.outputs.extend(step(machine, tracker, &mut self.cx, Entry { seq, time, record })?);
-            self.unsaved.records += 1;
+            self.outputs.extend(self.stepper.step(
+                machine,
+                tracker,
+                Entry { seq, time, record },
+            )?);
+            load.records += 1;
             took = now() - began;
         }
 
         let deadline = catching_at(tracker.point.seq, || machine.next_timer())?;
         self.next_timer =
             deadline.map(|it| if ends_with_tick && it <= time { time + TICK_PAUSE } else { it });
-        Ok(self.publish(tracker, took))
+        load.work += took;
+        Ok(self.publish(tracker, took, load))
     }
 
     /// Publishes what was applied in so much time, and asks for a snapshot if one is due.
     ///
     /// The state is still locked, so that a read is never ahead of the events. The waiters are woken after that.
-    fn publish(&mut self, tracker: &Tracker, took: Duration) -> News {
+    fn publish(&mut self, tracker: &Tracker, took: Duration, load: Load) -> News {
         let board = &self.hub.board;
         let mut status = board.status.lock();
         let has_events = status.stats.events != tracker.events.last();
         if has_events {
-            board.events.lock().log.catch_up(&tracker.events, self.settings.limits.event_bytes);
+            board.events.lock().log.catch_up(&tracker.events, self.limits.event_bytes);
         }
         status.applied = tracker.point;
         status.stats.applied = tracker.point.seq;
@@ -190,15 +238,15 @@ impl<M: StateMachine> Live<M> {
         status.stats.keys = tracker.keys.iter().len();
         status.stats.key_bytes = tracker.keys.bytes();
 
-        self.unsaved.work += took;
-        let is_due =
-            self.settings.is_snapshot_due(&self.unsaved, tracker.point.time, status.snapshot_bytes);
-        if is_due {
-            status.wanted = Some(tracker.point);
-            self.unsaved = Unsaved::since(tracker.point.time);
-        }
+        status.schedule.add(load);
+        let pause = status
+            .schedule
+            .is_paced()
+            .then(|| self.pace.pause_after(load.work, now() - self.began));
         // Before it opens the gate, the keeper waits for the overdue timers.
-        News { for_keeper: is_due || status.role != Some(Role::Writer), for_consumers: has_events }
+        let for_keeper =
+            status.schedule.is_due(tracker.point.time) || status.role != Some(Role::Writer);
+        News { for_keeper, for_consumers: has_events, pause: pause.flatten() }
     }
 
     fn wake(&self, news: &News) {
@@ -213,9 +261,17 @@ impl<M: StateMachine> Live<M> {
 
 impl<M: StateMachine> Applier<CallOf<M>> for Live<M> {
     fn admit(&mut self, seq: Seq, call: &mut CallOf<M>) -> Admission {
-        let answer = match self.look_up(call) {
+        self.update_refusal();
+        let lookup = self.look_up(call).and_then(|lookup| match lookup {
+            Lookup::New => self.check_savable(call).map(|()| lookup),
+            _ => Ok(lookup),
+        });
+        let answer = match lookup {
             Ok(Lookup::New) => {
-                call.digest = self.block.is_empty().then(|| self.tracker.lock().point.digest);
+                if self.block.is_empty() {
+                    self.open_block(call);
+                }
+                self.is_admitting = true;
                 return Admission::Record;
             }
             Ok(Lookup::Open) => None,
@@ -244,7 +300,26 @@ impl<M: StateMachine> Applier<CallOf<M>> for Live<M> {
         self.hub.board.status.lock().stats.refused += 1;
         let has_caller = call.caller.exists();
         call.caller.answer(Err(Refusal::BadInput(Arc::new(cause.clone())).into()));
+        if std::mem::take(&mut self.is_admitting) {
+            if self.block.is_empty() {
+                self.turnstile.close_block();
+            }
+            // The encoder may have stopped at its limit of levels.
+            drop(Deep::new(call));
+        }
         has_caller
+    }
+
+    fn wrap(&mut self, record: Record<!>) -> Option<CallOf<M>> {
+        if !self.block.is_empty() {
+            return None;
+        }
+        self.update_refusal();
+        let mut call = Call::of(record.widen());
+        self.open_block(&mut call);
+        // All copies begin by loading the first state.
+        let is_first = self.turnstile.lock().point.seq == Seq::ZERO;
+        (call.reloads > 0 && !is_first).then_some(call)
     }
 
     fn keep(&mut self, seq: Seq, mut record: Record<CallOf<M>>, sent: Option<CallOf<M>>) {
@@ -252,37 +327,66 @@ impl<M: StateMachine> Applier<CallOf<M>> for Live<M> {
             call.caller = sent.caller.take_for_block();
             self.open_keys.extend(sent.key.map(|key| (key.text, self.block.len())));
         }
+        self.is_admitting = false;
         self.block.push_back((seq, record));
     }
 
-    fn apply_block(&mut self, time: SystemTime, bytes: usize) -> JournalResult {
-        let (hub, tracker) = (self.hub.clone(), self.tracker.clone());
-        let mut tracker = tracker.lock();
-        self.unsaved.bytes += bytes as u64;
+    fn apply_block(&mut self, time: SystemTime, synced: Synced) -> JournalResult {
+        let (hub, turnstile) = (self.hub.clone(), self.turnstile.clone());
+        // A replay decodes each input once. The writer has done that twice while it gathered the block.
+        let gathering = (now() - self.opened_at).saturating_sub(synced.took) / 2;
+        let mut before = Load { work: gathering, bytes: synced.bytes as u64, records: 0 };
         self.open_keys.clear();
         while !self.block.is_empty() {
-            match hub.change(|machine| self.apply_some(machine, &mut tracker, time)) {
-                Ok(news) => self.wake(&news),
+            let mut tracker = turnstile.lock();
+            let applied = hub
+                .change(|it| self.apply_some(it, &mut tracker, time, std::mem::take(&mut before)));
+            drop(tracker);
+            let news = match applied {
+                Ok(news) => news,
                 Err(panic) => {
                     let message = panic.to_string();
                     self.panic = Some(panic);
                     return Err(JournalError::Panicked { message });
                 }
-            }
+            };
+            self.wake(&news);
             for (mut caller, output) in self.callers.drain(..).zip(self.outputs.drain(..)) {
                 caller.answer(Ok(output));
+            }
+            if let Some(pause) = news.pause {
+                block_on_timeout(
+                    pause,
+                    hub.board
+                        .status
+                        .until(|it| (it.is_closing || !it.schedule.is_paced()).then_some(())),
+                );
             }
         }
 
         for (text, mut caller) in self.repeats.drain(..) {
-            caller.answer(tracker.keys.get(&text).map_or(Err(CallError::Unknown), first_answer));
+            let answer =
+                turnstile.lock().keys.get(&text).map(|kept| self.stepper.first_answer(kept));
+            caller.answer(answer.unwrap_or(Err(CallError::Unknown)));
+        }
+        self.opened_at = now();
+        if !self.is_admitting {
+            turnstile.close_block();
         }
         Ok(())
     }
 
+    fn holds_inputs(&self) -> bool {
+        self.hub.board.status.lock().schedule.refusal().is_some()
+    }
+
     fn tick_at(&self) -> Option<SystemTime> {
         // The marks of an idle writer fill its stream, until a snapshot lets it prune.
-        self.next_timer.into_iter().chain(self.has_stream.then(|| self.unsaved.due_at())).min()
+        let daily = self.has_stream.then(|| {
+            let status = self.hub.board.status.lock();
+            status.schedule.due_at(status.applied.time)
+        });
+        self.next_timer.into_iter().chain(daily).min()
     }
 
     fn end(&mut self, end: &JournalResult) {
@@ -292,6 +396,9 @@ impl<M: StateMachine> Applier<CallOf<M>> for Live<M> {
             Err(error) if error.is_lost_lease() => Error::Standby,
             Err(error) => error.clone(),
         };
+        if end.is_err() {
+            self.turnstile.note_failure();
+        }
         let board = &self.hub.board;
         board.status.change(|status| {
             match refusal {
@@ -303,10 +410,6 @@ impl<M: StateMachine> Applier<CallOf<M>> for Live<M> {
             self.hub.set_gate(Err(refusal));
             status.writer_end = Some(end);
         });
+        self.hub.wake_readers();
     }
-}
-
-fn first_answer<O: described::Value>(kept: &Kept) -> Result<O, CallError> {
-    let bytes = kept.output.as_ref().ok_or(Refusal::Skipped)?;
-    decode(bytes).ok_or(CallError::Applied)
 }

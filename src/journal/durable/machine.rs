@@ -1,6 +1,8 @@
 //! What a program implements.
 
+use std::any::Any;
 use std::fmt;
+use std::marker::PhantomData;
 use std::time::SystemTime;
 
 use serde::Serialize;
@@ -8,6 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::error::Result;
 use super::history::History;
+use super::tracker::Conversion;
 use crate::Seq;
 use crate::codec::message::Message;
 
@@ -16,14 +19,20 @@ use crate::codec::message::Message;
 /// Each method runs again in a replay, and has to give the same result. So it must not read a clock, draw a random
 /// number, ask another service, or depend on a setting or on the order of a `HashMap`. Put such values into the input.
 ///
-/// The state, the events and the outputs of keyed calls are kept in CBOR, with their fields by name, and at most 512
-/// levels deep. A field with `#[serde(skip)]` comes back as its default. As with JSON, variants of an `untagged` enum
-/// that look alike come back as the first one. serde reads no 128-bit integer within `tag`, `untagged` or `flatten`.
+/// The state, the inputs, the outputs and the events come back from the disk as a [message](Message) does from a topic,
+/// or an error names the cause. The state also passes through its encoding while the machine runs, so a field with
+/// `#[serde(skip)]` can become its default between any two records. [`on_load`](Self::on_load) can rebuild it.
 pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Names the types and the rules of this version, such as `seats/1`. It has at most 245 bytes.
     const SCHEMA: &str;
 
-    /// What a call brings. It is recorded in [`Postcard`](crate::journal::Postcard).
+    /// Whether a state above 256 KiB also passes through its encoding at each snapshot, while the calls pause.
+    ///
+    /// Set it if a container of the state behaves differently after it is loaded, such as a pool that does not save the
+    /// order of its free slots. A type of the crates `slab` and `slotmap` has this effect by itself.
+    const ALWAYS_RELOADS: bool = false;
+
+    /// What a call brings.
     type Input: Message;
     /// What a call returns.
     type Output: Message;
@@ -51,17 +60,128 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
         let _ = (missed, cx);
     }
 
+    /// Rebuilds what the state does not store, such as an index. It runs after each loading, and after an upgrade.
+    ///
+    /// It has to replace what it rebuilds, and must change nothing that is stored.
+    ///
+    /// ```
+    /// # use std::collections::HashMap;
+    /// # use mainspring::journal::durable::{Context, StateMachine, TestMachine};
+    /// #[derive(Default, serde::Serialize, serde::Deserialize)]
+    /// struct Members {
+    ///     names: Vec<String>,
+    ///     #[serde(skip)]
+    ///     ids: HashMap<String, usize>,
+    /// }
+    ///
+    /// impl StateMachine for Members {
+    /// #   const SCHEMA: &str = "members/1";
+    /// #   type Input = String;
+    /// #   type Output = usize;
+    /// #   type Event = ();
+    ///     fn apply(&mut self, name: String, _: &mut Context<Self>) -> usize {
+    ///         *self.ids.entry(name.clone()).or_insert_with(|| {
+    ///             self.names.push(name);
+    ///             self.names.len() - 1
+    ///         })
+    ///     }
+    ///
+    ///     fn on_load(&mut self) {
+    ///         self.ids = self.names.iter().cloned().zip(0..).collect();
+    ///     }
+    /// }
+    /// # let mut members = TestMachine::new(Members::default());
+    /// # assert_eq!(["ada", "bob", "ada"].map(|name| members.call(name.into())), [0, 1, 0]);
+    /// ```
+    fn on_load(&mut self) {}
+
     /// Names the version before this one, whose directories this version opens.
     fn previous() -> Option<Previous<Self>> {
         None
     }
 }
 
-/// The version before the machine `M`, and the conversion of its state. [`StateMachine::previous`] returns it.
-pub struct Previous<M>(pub(super) Box<Recover<M>>);
+/// The version before the machine `M`, with the conversions to `M`. [`StateMachine::previous`] returns it.
+///
+/// The kept keys and events stay across an upgrade. `O` and `E` are the types that their outputs and events have so
+/// far. If one of these is not the type of `M`, the program does not build until it converts them, with
+/// [`outputs`](Self::outputs) or [`events`](Self::events), or states that they are read [by name](Self::outputs_by_name).
+/// Convert them, too, if a type stays and its meaning changes.
+///
+/// If only a rule changes, a const parameter saves a second copy of the machine:
+///
+/// ```
+/// # use mainspring::journal::durable::{Context, Previous, StateMachine, TestMachine};
+/// #[derive(Default, serde::Serialize, serde::Deserialize)]
+/// struct Till<const VERSION: u32>(u64);
+///
+/// impl<const VERSION: u32> StateMachine for Till<VERSION> {
+///     const SCHEMA: &str = if VERSION == 1 { "till/1" } else { "till/2" };
+///     type Input = u64;
+///     type Output = u64;
+///     type Event = ();
+///
+///     fn apply(&mut self, cents: u64, _: &mut Context<Self>) -> u64 {
+///         let fee = if VERSION == 1 { 0 } else { 10 };
+///         self.0 += cents + fee;
+///         self.0
+///     }
+///
+///     fn previous() -> Option<Previous<Self>> {
+///         (VERSION == 2).then(|| Previous::new(|old: Till<1>| Self(old.0)))
+///     }
+/// }
+/// # assert_eq!(TestMachine::new(Till::<2>(0)).call(5), 15);
+/// ```
+///
+/// Here the output changes from euros to cents, and has no conversion:
+///
+/// ```compile_fail,E0271
+/// # use mainspring::journal::durable::{Context, Previous, StateMachine};
+/// # #[derive(Clone, serde::Serialize, serde::Deserialize)]
+/// # struct Euros(u32);
+/// # impl StateMachine for Euros {
+/// #     const SCHEMA: &str = "till/1";
+/// #     type Input = ();
+/// #     type Output = Self;
+/// #     type Event = ();
+/// #     fn apply(&mut self, (): (), _: &mut Context<Self>) -> Self { self.clone() }
+/// # }
+/// # #[derive(Clone, serde::Serialize, serde::Deserialize)]
+/// # struct Cents(u32);
+/// impl StateMachine for Cents {
+///     type Output = Cents;
+/// #   const SCHEMA: &str = "till/2";
+/// #   type Input = ();
+/// #   type Event = ();
+/// #   fn apply(&mut self, (): (), _: &mut Context<Self>) -> Self { self.clone() }
+///
+///     fn previous() -> Option<Previous<Self>> {
+///         Some(Previous::new(|old: Euros| Cents(old.0 * 100))) // it lacks `.outputs(|old| Cents(old.0 * 100))`
+///     }
+/// }
+/// ```
+pub struct Previous<
+    M: StateMachine,
+    O = <M as StateMachine>::Output,
+    E = <M as StateMachine>::Event,
+> {
+    pub(super) upgrade: Upgrade<M>,
+    pub(super) kept: PhantomData<fn() -> (O, E)>,
+}
 
-/// Replays the earlier version, and converts its state.
-type Recover<M> = dyn FnOnce(&mut History) -> Result<M>;
+/// The way from an earlier version to `M`, without the types of that version.
+pub(super) struct Upgrade<M> {
+    /// Fails if that version, or one before it, has the schema of one of these later versions.
+    pub(super) check_schemas: fn(&mut Vec<&'static str>) -> Result,
+    /// Replays that version, and returns its state.
+    pub(super) recover: fn(&mut History) -> Result<AnyState>,
+    pub(super) convert: Box<dyn FnOnce(AnyState) -> M>,
+    pub(super) outputs: Option<Conversion>,
+    pub(super) events: Option<Conversion>,
+}
+
+pub(super) type AnyState = Box<dyn Any + Send>;
 
 /// What a machine may know of the record that it applies, and where it emits events.
 pub struct Context<M: StateMachine> {
@@ -111,7 +231,7 @@ impl<M: StateMachine> Context<M> {
     }
 }
 
-impl<M> fmt::Debug for Previous<M> {
+impl<M: StateMachine, O, E> fmt::Debug for Previous<M, O, E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Previous").finish_non_exhaustive()
     }

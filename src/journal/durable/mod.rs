@@ -4,7 +4,7 @@
 //!
 //! ```text
 //!   callers ──▶ journal's writer: look up the key, write, sync, apply, answer
-//!                      │ a number and its digest
+//!                      │ a number and its digest; at a reload, the bytes of the state
 //!                      ▼
 //!               keeper: load the last snapshot, replay, compare, save, prune
 //! ```
@@ -14,29 +14,34 @@
 //! | file | content |
 //! |---|---|
 //! | `error`, `stats`, `settings` | what users are told, and what they choose |
-//! | `pending`, `call` | the way of an answer; a call as it is recorded |
+//! | `schedule` | when a snapshot begins, and when it slows or stops the calls |
+//! | `pending`, `call`, `call_codec` | the way of an answer; a call, and how it is recorded |
 //! | `keys`, `event_log`, `tracker` | what is kept beside the machine |
-//! | `snapshot`, `history` | the bytes of a snapshot; a snapshot with the records behind it |
-//! | `machine`, `step` | the user's trait; applying one record |
+//! | `snapshot`, `history`, `pruning` | the bytes of a snapshot; a snapshot with the records behind it; what stays |
+//! | `machine`, `deep`, `state` | the user's trait; dropping a deep state; a state through its encoding |
+//! | `step` | applying one record |
 //! | `recovery` | from a history to the state, through earlier versions |
 //! | `replay`, `test_machine` | the machine in another process, and in a test |
-//! | `watched`, `state_lock`, `board`, `hub` | what the handles and the two threads share |
+//! | `watched`, `state_lock`, `turnstile`, `board`, `hub` | what the handles and the two threads share |
 //! | `live` | the writer's part |
 //! | `saving`, `inputs`, `standby`, `keeper` | the keeper's part |
 //! | `events`, `handle`, `builder` | a running machine, and its start |
 //! -->
 //!
 #![cfg_attr(doc, doc = links!(
-    Builder::accept_difference, Builder::history, Builder::inputs, Builder::keep_all_history, Builder::skip, CallError,
+    Builder::accept_difference, Builder::history, Builder::inputs, Builder::skip, Builder::unsavable_for, CallError,
     Context::emit, Durable::call, Durable::call_once, Durable::close, Durable::ended, Durable::events_after,
     Durable::read, Durable::read_stale, Durable::stats, Durable::submit, Durable::wait_for_role, Inputs::add_once,
-    Previous, Replay, Replay::open_at, StateMachine, StateMachine::on_gap, StateMachine::on_timer, TestMachine,
+    Previous, Replay, Replay::open_at, StateMachine::ALWAYS_RELOADS, StateMachine::on_gap, StateMachine::on_load,
+    StateMachine::on_timer, TestMachine,
 ))]
 #![cfg_attr(doc, doc = include_str!("../../../docs/durable.md"))]
 
 mod board;
 mod builder;
 mod call;
+mod call_codec;
+mod deep;
 mod error;
 mod event_log;
 mod events;
@@ -49,18 +54,22 @@ mod keys;
 mod live;
 mod machine;
 mod pending;
+mod pruning;
 mod recovery;
 mod replay;
 mod saving;
+mod schedule;
 mod settings;
 mod snapshot;
 #[cfg(feature = "jetstream")]
 mod standby;
+mod state;
 mod state_lock;
 mod stats;
 mod step;
 mod test_machine;
 mod tracker;
+mod turnstile;
 mod watched;
 
 pub use builder::Builder;

@@ -4,15 +4,20 @@ use std::fmt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use super::deep::Deep;
 use super::error::{Error, Result};
 use super::history::{History, Records, Source};
-use super::machine::{Context, StateMachine};
-use super::recovery::{first_state, replay};
-use super::step::{CallOf, step};
+use super::machine::StateMachine;
+use super::recovery::{check_schemas, first_state, replay};
+use super::step::Stepper;
 use super::tracker::Tracker;
 use crate::Seq;
 use crate::journal::entry::Record;
+use crate::journal::error::Error as JournalError;
 use crate::journal::files::Folder;
+
+/// A time of at most this age was probably just read from the clock.
+const PRESENT: Duration = Duration::from_secs(1);
 
 /// A copy of a machine that applies the records of a directory one by one. It takes no lock, and changes nothing.
 ///
@@ -22,11 +27,11 @@ use crate::journal::files::Folder;
 /// A copy returns only steps of its own version. Where the next version has the next record, it fails with
 /// [`OtherMachine`](Error::OtherMachine). Open a copy of that version at the same [position](Self::position).
 pub struct Replay<M: StateMachine> {
-    machine: M,
+    machine: Deep<M>,
     tracker: Tracker,
-    records: Records<CallOf<M>>,
-    cx: Context<M>,
-    /// The panic that has spoilt the state.
+    records: Records<M::Input, M::Output>,
+    stepper: Stepper<M>,
+    /// The panic or the failed reload that has spoilt the state.
     failure: Option<Error>,
 }
 
@@ -46,10 +51,34 @@ pub struct Step<M: StateMachine> {
 impl Folder {
     /// See [`Replay::open`].
     pub fn replay<M: StateMachine>(&self, after: Seq) -> Result<Replay<M>> {
+        check_schemas::<M>(&mut Vec::new())?;
         let mut history = History::load(self, Source::Files(self.clone()), after, None)?;
         let mut machine = first_state(&mut history)?;
-        let records = replay(&mut machine, &mut history)?;
-        Ok(Replay { machine, tracker: history.tracker, records, cx: Context::new(), failure: None })
+        let records = replay(&mut *machine, &mut history)?;
+        Ok(Replay {
+            machine,
+            tracker: history.tracker,
+            records,
+            stepper: Stepper::new(),
+            failure: None,
+        })
+    }
+
+    /// See [`Replay::open_at`].
+    pub fn replay_at<M: StateMachine>(&self, time: SystemTime) -> Result<Replay<M>> {
+        // In this order, a record that comes meanwhile does not pass for one that is ahead of the clock.
+        let last = self.last_record()?;
+        let now = self.now();
+        if now.duration_since(time).is_ok_and(|age| age <= PRESENT) {
+            let is_ahead = match self.seq_before(now + Duration::from_nanos(1)) {
+                Err(JournalError::Pruned { .. }) => true,
+                seq => seq? < last,
+            };
+            if is_ahead {
+                return self.replay(last);
+            }
+        }
+        self.replay(self.seq_before(time)?)
     }
 }
 
@@ -64,12 +93,16 @@ impl<M: StateMachine> Replay<M> {
     ///
     /// The journal's [`Pruned`](crate::journal::Error::Pruned) for a number before the kept history, and its
     /// [`Ahead`](crate::journal::Error::Ahead) for one behind the last record. Its
-    /// [`NoJournal`](crate::journal::Error::NoJournal) before the first writer. Each other error of a recovery.
+    /// [`NoJournal`](crate::journal::Error::NoJournal) until the first writer has saved the first state. Each
+    /// other error of a recovery.
     pub fn open(folder: impl AsRef<Path>, after: Seq) -> Result<Self> {
         Folder::at(folder.as_ref())?.replay(after)
     }
 
     /// Returns a copy with the state just before a time. With the present time, that is the newest state.
+    ///
+    /// The journal's time stays [ahead](crate::journal::Entry::time) of a clock that was set back. Meanwhile, each time
+    /// within the last second stands for the present.
     ///
     /// # Blocking
     ///
@@ -79,8 +112,7 @@ impl<M: StateMachine> Replay<M> {
     ///
     /// Those of [`open`](Self::open).
     pub fn open_at(folder: impl AsRef<Path>, time: SystemTime) -> Result<Self> {
-        let folder = Folder::at(folder.as_ref())?;
-        folder.replay(folder.seq_before(time)?)
+        Folder::at(folder.as_ref())?.replay_at(time)
     }
 
     /// Returns the state as of the last step. After a panic of the machine, it is spoilt.
@@ -157,17 +189,17 @@ impl<M: StateMachine> Replay<M> {
                 return Err(difference);
             }
             call.digest = None;
-            input = Some(call.input.clone());
+            input = call.input().cloned();
         }
 
         let (seq, time) = (entry.seq, entry.time);
-        let output = step(&mut self.machine, &mut self.tracker, &mut self.cx, entry);
+        let output = self.stepper.step(&mut self.machine, &mut self.tracker, entry);
         self.failure = output.as_ref().err().cloned();
         Ok(Some(Step {
             seq,
             time,
             call: input.zip(output?),
-            events: self.cx.take_events().collect(),
+            events: self.stepper.cx.take_events().collect(),
         }))
     }
 }

@@ -1,132 +1,316 @@
-//! Snapshots and pruning, on the keeper's thread.
+//! Snapshots, on the keeper's thread.
 //!
-//! **A snapshot rehearses a restart.** The keeper loads the last snapshot, replays up to a point that the writer has
-//! named, and compares the digests. So no call waits for a copy of the state, and a difference shows early.
+//! **A snapshot rehearses a restart.** The keeper loads the last snapshot, replays up to the writer's last record, and
+//! compares the digests. So a difference shows early, and the keys and events come from that copy, without a pause.
+//!
+//! | the state | its bytes come from | calls pause |
+//! |---|---|---|
+//! | small and quick to save, or with a [reason](reason_to_reload) | a [reload](super::state) of the writer's state | for the state |
+//! | any other | the copy | never |
+//! | after a difference, a repair or a close | a reload | also for keys and events |
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use parking_lot::Mutex;
-
+use super::deep::Deep;
 use super::error::{Error, Result};
 use super::history::{History, Source};
 use super::hub::Hub;
 use super::machine::StateMachine;
+use super::pruning::{first_to_keep, thin_out};
 use super::recovery::{first_state, replay};
-use super::settings::{Retention, Settings};
-use super::snapshot::Draft;
+use super::settings::Settings;
+use super::snapshot::{Front, Origin, assemble};
+use super::state::{Encoded, SMALL_BYTES_MAX, encode, encode_within, reason_to_reload, replace};
 use super::step::CallOf;
 use super::tracker::{Point, Tracker};
+use super::turnstile::Turnstile;
 use crate::Seq;
 use crate::base::log;
-use crate::journal::error::{Error as JournalError, Result as JournalResult};
+use crate::engine::now;
+use crate::journal::error::Error as JournalError;
 use crate::journal::files::Folder;
 use crate::journal::handle::Journal;
 use crate::sync::drop_catching;
+
+/// A small state is reloaded if that takes at most so long.
+const QUICK: Duration = Duration::from_millis(100);
+/// Up to this time, the thread may only have waited for a core. So the time is taken once more.
+const DOUBTFUL: Duration = Duration::from_secs(1);
 
 /// The writer of the folder, from its start to its end.
 pub(super) struct Term<M: StateMachine> {
     pub(super) hub: Arc<Hub<M>>,
     pub(super) journal: Arc<Journal<CallOf<M>>>,
-    /// The writer's tracker.
-    pub(super) tracker: Arc<Mutex<Tracker>>,
+    pub(super) turnstile: Arc<Turnstile>,
     pub(super) settings: Settings,
     /// The number of the newest snapshot.
     pub(super) saved: Seq,
+    /// The last record, if another version has written it. That version can start until this one saves or records.
+    pub(super) inherited: Seq,
+    /// The stream is pruned up to this snapshot.
+    pub(super) pruned: Seq,
+}
+
+/// A snapshot that is not stored yet.
+struct Draft {
+    seq: Seq,
+    bytes: Vec<u8>,
+}
+
+/// The bytes of the writer's state at a reload.
+struct Reload {
+    point: Point,
+    /// Its count since the last record.
+    nth: u32,
+    bytes: Vec<u8>,
+}
+
+/// Why a rehearsal has no snapshot.
+enum Setback {
+    /// A restart would fail, or get another state.
+    Differs(Error),
+    Failed(Error),
+}
+
+impl From<Error> for Setback {
+    fn from(error: Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+impl Setback {
+    fn of_replay(error: Error) -> Self {
+        match error {
+            Error::Closed | Error::Journal(JournalError::Io { .. } | JournalError::Full { .. }) => {
+                Self::Failed(error)
+            }
+            _ => Self::Differs(error),
+        }
+    }
+}
+
+/// A copy of the machine, as a restart makes it.
+struct Rehearsal<M: StateMachine> {
+    state: Deep<M>,
+    history: History,
+}
+
+impl<M: StateMachine> Rehearsal<M> {
+    fn advance(&mut self, point: Point) -> Result<(), Setback> {
+        self.history.up_to = point.seq;
+        replay(&mut *self.state, &mut self.history).map_err(Setback::of_replay)?;
+        self.history.tracker.point.compare(point.digest).map_err(Setback::Differs)
+    }
 }
 
 impl<M: StateMachine> Term<M> {
-    fn folder(&self) -> &Folder {
+    pub(super) fn folder(&self) -> &Folder {
         &self.journal.running.folder
     }
 
-    /// Saves a snapshot at this point, or at a later one. Returns its number.
-    pub(super) fn save_at(&mut self, point: Point) -> Result<Seq> {
-        if point.seq <= self.saved {
-            return Ok(self.saved);
-        }
-        match self.rehearse(point) {
-            Ok(draft) => self.save(draft),
-            Err(Error::Closed) => Err(Error::Closed),
-            Err(error @ Error::Journal(JournalError::Io { .. } | JournalError::Full { .. })) => {
-                self.note_failure(Err(error))
-            }
+    pub(super) fn has_stream(&self) -> bool {
+        self.journal.running.upstream.is_some()
+    }
+
+    /// Saves a snapshot with each record so far, and prunes. Returns the number of the newest snapshot.
+    pub(super) fn save(&mut self) -> Result<Seq> {
+        self.attempt(|term, point| match term.rehearse(point) {
+            Ok(draft) => Ok(draft),
+            Err(Setback::Failed(error)) => Err(error),
             // Callers have seen the live state, so that is the right one.
-            Err(error) => {
+            Err(Setback::Differs(error)) => {
                 log!(ERROR, cause = error; "a restart would fail, so calls pause while the live state is saved");
-                self.hub.board.status.lock().stats.differences += 1;
-                self.save_live()
+                term.hub.board.status.lock().stats.differences += 1;
+                let is_of_machine = matches!(error, Error::Differs { .. } | Error::Panicked { .. });
+                term.turnstile.lock().has_differed |= is_of_machine;
+                term.draft_live(true)
             }
-        }
+        })
     }
 
-    /// Saves the writer's own state, which applies nothing meanwhile. Returns the number of the snapshot.
-    pub(super) fn save_live(&mut self) -> Result<Seq> {
-        let tracker = self.tracker.lock();
-        // Without a record of this version, the snapshot stays that of the version before.
-        if tracker.point.seq <= self.saved {
+    /// Saves the writer's own state, keys and events. It applies nothing meanwhile.
+    pub(super) fn save_live(&mut self, is_anchor: bool) -> Result<Seq> {
+        self.attempt(|term, _| term.draft_live(is_anchor))
+    }
+
+    fn attempt(&mut self, draft: impl FnOnce(&Self, Point) -> Result<Draft>) -> Result<Seq> {
+        let point = self.hub.board.begin_snapshot();
+        if point.seq <= self.saved.max(self.inherited) {
+            self.hub.board.status.lock().schedule.succeed(None);
             return Ok(self.saved);
         }
-        let draft = self.hub.read(true, |machine| Draft::new(M::SCHEMA, &tracker, machine));
-        drop(tracker);
-        let draft = self.note_failure(draft.flatten())?;
-        self.save(draft)
+        let saved = draft(self, point).and_then(|Draft { seq, bytes }| {
+            self.journal.save(seq, &bytes)?;
+            self.saved = seq;
+            Ok(bytes.len() as u64)
+        });
+        if let Err(Error::Closed | Error::Journal(JournalError::Closed)) = saved {
+            return Err(Error::Closed);
+        }
+
+        // A failed save may need the space.
+        self.prune();
+        let was_refusing = self.hub.board.status.change(|status| {
+            let was_refusing = status.schedule.refusal().is_some();
+            match &saved {
+                Ok(bytes) => status.schedule.succeed(Some(*bytes)),
+                Err(error) => status.schedule.fail(error.clone()),
+            }
+            status.stats.snapshots += u64::from(saved.is_ok());
+            was_refusing && status.schedule.refusal().is_none()
+        });
+        // The writer may be parked, with further inputs that wait.
+        if was_refusing {
+            self.journal.running.shared.request_tick();
+        }
+        self.note_failure(saved).map(|_| self.saved)
     }
 
-    fn rehearse(&self, point: Point) -> Result<Draft> {
+    fn rehearse(&self, point: Point) -> Result<Draft, Setback> {
+        if self.has_reason_to_reload() {
+            // The state that the reload replaces is gone before the copy comes.
+            let reload = self.reload_within(usize::MAX)?.ok_or(Error::Closed)?;
+            let copy = self.copy_at(reload.point)?;
+            return Ok(self.draft_of(copy, reload.nth, reload.bytes)?);
+        }
+
+        // The copy shows how large and how slow the state is, so that no call waits in vain.
+        let mut copy = self.copy_at(point)?;
+        let (bytes, is_quick) = self.encode_copy(&copy.state, point.seq)?;
+        let reload = if self.has_reason_to_reload() {
+            self.reload_within(usize::MAX)?
+        } else if is_quick {
+            self.reload_within(SMALL_BYTES_MAX)?
+        } else {
+            None
+        };
+        let Some(reload) = reload else { return Ok(self.draft_of(copy, 0, bytes)?) };
+        drop(bytes);
+        copy.advance(reload.point)?;
+        Ok(self.draft_of(copy, reload.nth, reload.bytes)?)
+    }
+
+    fn has_reason_to_reload(&self) -> bool {
+        reason_to_reload::<M>(&self.turnstile.lock()).is_some()
+    }
+
+    fn copy_at(&self, point: Point) -> Result<Rehearsal<M>, Setback> {
         let (folder, limits) = (self.folder(), Some(self.settings.limits));
-        let mut history = History::load(folder, Source::Files(folder.clone()), point.seq, limits)?;
+        let mut history = History::load(folder, Source::Files(folder.clone()), point.seq, limits)
+            .map_err(Setback::of_replay)?;
         let board = self.hub.board.clone();
         history.on_progress = Box::new(move |seq| {
-            // The look takes a lock that the writer needs, too.
+            // The check takes a lock that the writer needs, too.
             if seq.get().is_multiple_of(64) { board.check_open() } else { Ok(()) }
         });
+        let state = first_state(&mut history).map_err(Setback::of_replay)?;
+        let mut copy = Rehearsal { state, history };
+        copy.advance(point).map(|()| copy)
+    }
 
-        let mut copy = first_state::<M>(&mut history)?;
-        let draft = replay(&mut copy, &mut history)
-            .and_then(|_| history.tracker.point.compare(point.digest))
-            .and_then(|()| Draft::new(M::SCHEMA, &history.tracker, &copy));
-        drop_catching(copy, &mut None);
+    /// Returns the bytes of a copy, and whether it is small and quick to save.
+    fn encode_copy(&self, copy: &M, seq: Seq) -> Result<(Vec<u8>, bool)> {
+        let timed = || -> Result<_> {
+            let began = now();
+            let Encoded { bytes, copy } =
+                self.encode_while_open(copy, seq, usize::MAX)?.ok_or(Error::Closed)?;
+            self.turnstile.lock().has_slab = copy.has_slab;
+            drop_catching(copy.state, &mut None);
+            Ok((bytes, now() - began))
+        };
+        let (bytes, mut took) = timed()?;
+        let is_small = bytes.len() <= SMALL_BYTES_MAX;
+        if is_small && (QUICK..DOUBTFUL).contains(&took) {
+            took = timed()?.1;
+        }
+        Ok((bytes, is_small && took < QUICK))
+    }
+
+    fn encode_while_open(
+        &self,
+        state: &M,
+        seq: Seq,
+        bytes_max: usize,
+    ) -> Result<Option<Encoded<M>>> {
+        encode_within(state, seq, bytes_max, &|| self.hub.board.check_open().is_ok())
+    }
+
+    /// Reloads the writer's state. Returns none if that is too large, or if the machine closes.
+    fn reload_within(&self, bytes_max: usize) -> Result<Option<Reload>> {
+        let mut tracker = self.turnstile.stop_writer()?;
+        let (began, seq) = (now(), tracker.point.seq);
+        let Some(Encoded { bytes, copy }) =
+            self.hub.read_stale(|it| self.encode_while_open(it, seq, bytes_max))??
+        else {
+            return Ok(None);
+        };
+        let reason = reason_to_reload::<M>(&tracker).filter(|_| bytes.len() > SMALL_BYTES_MAX);
+        let replaced = self.hub.change(|state| Ok(replace(state, &mut tracker, copy)))?;
+        let reload = Reload { point: self.note_reload(), nth: tracker.reloads, bytes };
+        drop(tracker);
+
+        if let Some(reason) = reason {
+            log!(INFO, reason = reason, ms = (now() - began).as_millis(); "calls have paused to reload a large state");
+        }
+        drop_catching(replaced, &mut None);
+        Ok(Some(reload))
+    }
+
+    fn draft_live(&self, is_anchor: bool) -> Result<Draft> {
+        let mut tracker = self.turnstile.stop_writer()?;
+        let seq = tracker.point.seq;
+        let Encoded { bytes, copy } = self.hub.read_stale(|state| encode(state, seq))??;
+        let replaced = self.hub.change(|state| Ok(replace(state, &mut tracker, copy)))?;
+        self.note_reload();
+        let origin = Origin {
+            reloads: tracker.reloads,
+            has_differed: tracker.has_differed,
+            is_anchor,
+            bytes_before: 0,
+        };
+        let draft = self.draft(&tracker, origin, bytes);
+        drop(tracker);
+        drop_catching(replaced, &mut None);
         draft
     }
 
-    fn save(&mut self, draft: Draft) -> Result<Seq> {
-        let seq = draft.seq;
-        let saved = draft.read_back::<M>().and_then(|bytes| {
-            self.journal.save(seq, &bytes)?;
-            Ok(bytes.len() as u64)
-        });
-        if let Ok(bytes) = saved {
-            self.saved = seq;
-            let mut status = self.hub.board.status.lock();
-            status.snapshot_bytes = bytes;
-            status.stats.snapshots += 1;
-        }
-        // A failed save may need the space. A failed prune loses nothing, and the next one does its work.
-        if let Some(retention) = self.settings.history {
-            self.note_failure(self.prune(retention).map_err(Error::from)).ok();
-        }
-        self.note_failure(saved).map(|_| seq)
+    /// Moves the attempt to the last record, and returns that. The writer is stopped.
+    fn note_reload(&self) -> Point {
+        self.hub.board.status.lock().stats.reloads += 1;
+        self.hub.board.begin_snapshot()
     }
 
-    /// Prunes up to the newest snapshot that leaves the history, or to the oldest one that fits. Two snapshots stay.
-    fn prune(&self, retention: Retention) -> JournalResult {
-        let folder = self.folder();
-        let mut choices = folder.sizes_after_prunes()?;
-        choices.pop();
-        if choices.len() < 2 {
-            return Ok(());
-        }
+    fn draft_of(&self, copy: Rehearsal<M>, reloads: u32, state: Vec<u8>) -> Result<Draft> {
+        copy.state.drop_shallow();
+        let has_differed = self.turnstile.lock().has_differed;
+        let origin = Origin { reloads, has_differed, is_anchor: false, bytes_before: 0 };
+        self.draft(&copy.history.tracker, origin, state)
+    }
 
-        let expired =
-            match folder.now().checked_sub(retention.time).map(|time| folder.seq_before(time)) {
-                None | Some(Err(JournalError::Pruned { .. })) => Seq::ZERO,
-                Some(seq) => seq?,
-            };
-        let by_time = choices.iter().rposition(|(seq, _)| *seq <= expired).unwrap_or(0);
-        let by_size = choices.iter().position(|(_, bytes)| *bytes <= retention.bytes);
-        match by_time.max(by_size.unwrap_or(choices.len() - 1)) {
-            0 => Ok(()),
-            index => self.journal.prune(choices[index].0).map(drop),
+    /// Completes the origin by the snapshot before.
+    fn draft(&self, tracker: &Tracker, mut origin: Origin, state: Vec<u8>) -> Result<Draft> {
+        let before = Front::of(self.folder(), self.saved)?;
+        origin.is_anchor |= before.version != Some(tracker.version);
+        let bytes_before = self.hub.board.status.lock().schedule.snapshot_bytes();
+        origin.bytes_before = before.origin.bytes_before.saturating_add(bytes_before);
+        Ok(Draft { seq: tracker.point.seq, bytes: assemble(M::SCHEMA, tracker, origin, state) })
+    }
+
+    /// Prunes by the settings. A failed prune loses nothing, and the next one does its work.
+    pub(super) fn prune(&mut self) {
+        let Some(retention) = self.settings.history else { return };
+        let mut prune = || {
+            let first = first_to_keep(self.folder(), retention, self.has_stream())?;
+            // A full disk may have pruned the folder alone, so its oldest snapshot says nothing of the stream.
+            if let Some(first) = first.filter(|first| *first > self.pruned) {
+                self.pruned = self.journal.prune(first)?;
+            }
+            thin_out(self.folder())
+        };
+        match prune() {
+            Err(Error::Journal(JournalError::Closed)) => {}
+            pruned => _ = self.note_failure(pruned).ok(),
         }
     }
 

@@ -1,13 +1,11 @@
-//! What the builder sets, and when a snapshot is due.
+//! What the builder sets.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use super::error::{Error, Result};
 use crate::Seq;
 
-const DAY: Duration = Duration::from_hours(24);
-/// A snapshot begins after so much time of applying. A restart also decodes, and may have to repeat a snapshot's time.
-const WORK_MAX: Duration = Duration::from_secs(3);
+pub(super) const DAY: Duration = Duration::from_hours(24);
 const SEGMENT_BYTES_MIN: u64 = 4 << 10;
 const SEGMENT_BYTES_MAX: u64 = 64 << 20;
 /// A prune deletes whole segments, so the history has at least so many.
@@ -20,6 +18,8 @@ pub(super) struct Settings {
     /// None keeps all.
     pub(super) history: Option<Retention>,
     pub(super) snapshot_records: u64,
+    /// A state that cannot be saved takes inputs until a restart would replay for so long.
+    pub(super) unsavable_time: Duration,
     pub(super) repairs: Repairs,
 }
 
@@ -45,16 +45,6 @@ pub(super) struct Repairs {
     pub(super) skipped: Vec<Seq>,
 }
 
-/// What a restart would have to replay.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Unsaved {
-    pub(super) work: Duration,
-    pub(super) bytes: u64,
-    pub(super) records: u64,
-    /// The time of the snapshot's last record.
-    pub(super) since: SystemTime,
-}
-
 impl Default for Settings {
     fn default() -> Self {
         Self {
@@ -67,6 +57,7 @@ impl Default for Settings {
             },
             history: Some(Retention { time: 7 * DAY, bytes: 1 << 30 }),
             snapshot_records: u64::MAX,
+            unsavable_time: Duration::from_mins(10),
             repairs: Repairs::default(),
         }
     }
@@ -85,19 +76,6 @@ impl Settings {
             .map_or(u64::MAX, |it| it.bytes / SEGMENTS_PER_HISTORY)
             .clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
     }
-
-    /// Whether a snapshot has to begin, at a record with this time. The last one had so many bytes.
-    pub(super) fn is_snapshot_due(
-        &self,
-        unsaved: &Unsaved,
-        time: SystemTime,
-        snapshot_bytes: u64,
-    ) -> bool {
-        unsaved.work >= WORK_MAX
-            || unsaved.bytes >= self.segment_bytes().max(snapshot_bytes)
-            || unsaved.records >= self.snapshot_records
-            || time >= unsaved.due_at()
-    }
 }
 
 impl Repairs {
@@ -109,16 +87,5 @@ impl Repairs {
             ))),
             None => Ok(()),
         }
-    }
-}
-
-impl Unsaved {
-    pub(super) fn since(since: SystemTime) -> Self {
-        Self { work: Duration::ZERO, bytes: 0, records: 0, since }
-    }
-
-    /// Returns the time from which any record makes a snapshot due.
-    pub(super) fn due_at(&self) -> SystemTime {
-        self.since + DAY
     }
 }

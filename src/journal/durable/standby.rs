@@ -11,8 +11,10 @@ use super::error::{Error, Result};
 use super::history::{History, Source};
 use super::hub::Hub;
 use super::machine::StateMachine;
+use super::pruning::thin_out;
 use super::settings::Settings;
 use crate::Seq;
+use crate::engine::now;
 use crate::journal::error::Error as JournalError;
 use crate::journal::files::Folder;
 use crate::journal::stats::{Role, Stats};
@@ -21,6 +23,7 @@ use crate::sync::{block_on, block_on_timeout};
 
 /// How often a standby looks for the snapshot that it lacks.
 const LOOK: Duration = Duration::from_millis(250);
+const THINNING_PAUSE: Duration = Duration::from_secs(10);
 
 impl Store for Mirror {
     fn stats(&self) -> Stats {
@@ -84,10 +87,16 @@ fn catch_up<M: StateMachine>(
         History::load(folder, Source::Mirror(mirror.clone()), Seq::MAX, Some(settings.limits))?;
     let (board, target) = (hub.board.clone(), mirror.last());
     let mut stand_by = Some(stand_by);
+    let (thinned, mut next_thinning) = (settings.history.map(|_| folder.clone()), now());
     history.on_progress = Box::new(move |applied| {
         board.status.lock().stats.applied = applied;
         if let Some(stand_by) = stand_by.take_if(|_| applied >= target) {
             stand_by();
+        }
+        // The stream brings each snapshot, also those that the writer thins out. The next attempt makes up for a failure.
+        if let Some(folder) = thinned.as_ref().filter(|_| now() >= next_thinning) {
+            thin_out(folder).ok();
+            next_thinning = now() + THINNING_PAUSE;
         }
         board.check_open()
     });

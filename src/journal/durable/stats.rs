@@ -31,6 +31,10 @@ pub struct Stats {
     pub events: u64,
     /// The snapshots that were saved since the recovery.
     pub snapshots: u64,
+    /// The times that the writer's state has passed through its encoding for a snapshot.
+    pub reloads: u64,
+    /// About how long a restart would replay the records after the newest snapshot. Only a writer knows that.
+    pub replay_time: Duration,
     /// The attempts to save a snapshot or to prune that have failed.
     pub failed_snapshots: u64,
     /// The replays, for a snapshot or on a standby, that have differed from the first run, or have panicked.
@@ -52,6 +56,8 @@ impl Stats {
     /// | `repeats_total`, `refused_total` | the inputs without a record |
     /// | `keys`, `key_bytes` | the kept keys |
     /// | `snapshots_total`, `failed_snapshots_total` | the attempts to save |
+    /// | `reloads_total` | the snapshots for which calls have paused |
+    /// | `replay_seconds` | about how long a restart would replay |
     /// | `differences_total` | the replays that have differed |
     pub fn to_open_metrics(&self) -> String {
         self.families().into_text()
@@ -77,6 +83,11 @@ impl Stats {
             (gauge("durable_key_bytes", "Their size."), (self.key_bytes as u64).into()),
             (counter("durable_snapshots", "Snapshots that were saved."), self.snapshots.into()),
             (counter("durable_failed_snapshots", "Failed attempts."), self.failed_snapshots.into()),
+            (counter("durable_reloads", "Reloads of the live state."), self.reloads.into()),
+            (
+                gauge("durable_replay_seconds", "Time that a restart would replay."),
+                self.replay_time.into(),
+            ),
             (
                 counter("durable_differences", "Replays that have differed."),
                 self.differences.into(),

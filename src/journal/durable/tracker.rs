@@ -10,13 +10,15 @@ use super::event_log::EventLog;
 use super::keys::{Kept, Keys};
 use super::settings::{Limits, Repairs};
 use crate::Seq;
-use crate::codec::described;
 use crate::codec::digest::{Counting, digest, mix};
 use crate::codec::error::catching;
 
 /// What a value is, for the digest.
 const EVENT: u64 = 1;
 const OUTPUT: u64 = 2;
+
+/// Turns a stored output or event of one version into that of the next.
+pub(super) type Conversion = Box<dyn FnMut(&[u8]) -> Vec<u8>>;
 
 /// The last applied record, with the digest of what callers and consumers have got.
 #[derive(Clone, Copy, Debug)]
@@ -44,16 +46,21 @@ pub(super) struct Tracker {
     pub(super) point: Point,
     /// How many upgrades the machine has behind it.
     pub(super) version: u32,
+    /// How often the state has passed through its encoding since the last record.
+    pub(super) reloads: u32,
+    /// Whether the state had a slab when it last did that.
+    pub(super) has_slab: bool,
+    /// Whether a rehearsal of this version has differed.
+    pub(super) has_differed: bool,
     pub(super) keys: Keys,
     pub(super) events: EventLog,
-    /// The number of the last event of an earlier version. Only the format of a snapshot needs it.
+    /// The number of the last event of an earlier version.
     pub(super) earlier_events: u64,
     /// None in a follower, which keeps neither keys nor events.
     pub(super) limits: Option<Limits>,
     pub(super) repairs: Repairs,
     /// Whether the start has to save this version's state, since the next replay would need a repair.
     pub(super) is_repaired: bool,
-    encoded: Vec<u8>,
 }
 
 impl Tracker {
@@ -61,13 +68,15 @@ impl Tracker {
         Self {
             point,
             version: 0,
+            reloads: 0,
+            has_slab: false,
+            has_differed: false,
             keys: Keys::new(),
             events: EventLog::default(),
             earlier_events: 0,
             limits,
             repairs: Repairs::default(),
             is_repaired: false,
-            encoded: Vec::new(),
         }
     }
 
@@ -87,23 +96,40 @@ impl Tracker {
     pub(super) fn note_upgrade(&mut self) {
         self.version += 1;
         self.earlier_events = self.events.last();
+        self.reloads = 0;
+        self.has_slab = false;
+        self.has_differed = false;
+    }
+
+    /// Converts the kept outputs and events of earlier versions.
+    pub(super) fn convert_earlier(
+        &mut self,
+        outputs: Option<Conversion>,
+        events: Option<Conversion>,
+    ) {
+        if let Some(convert) = outputs {
+            self.keys.convert_outputs(self.version, convert);
+        }
+        if let Some(convert) = events {
+            self.events.convert(self.earlier_events, convert);
+        }
     }
 
     /// Moves to a record. Returns whether the machine applies it.
     pub(super) fn enter(&mut self, seq: Seq, time: SystemTime) -> bool {
         self.point.seq = seq;
         self.point.time = time;
+        self.reloads = 0;
         let is_skipped = self.repairs.skipped.contains(&seq);
         self.is_repaired |= is_skipped;
         !is_skipped
     }
 
-    pub(super) fn add_event(&mut self, event: &impl Serialize) {
+    /// Adds an event with its stored form. A tracker without limits does not read that.
+    pub(super) fn add_event(&mut self, event: &impl Serialize, stored: &[u8]) {
         self.add_to_digest(EVENT, event);
         match self.limits {
-            Some(limits) => {
-                self.events.push(encode(event, &mut self.encoded).into(), limits.event_bytes);
-            }
+            Some(limits) => self.events.push(stored.into(), limits.event_bytes),
             None => self.events = EventLog::after(self.events.last() + 1),
         }
     }
@@ -112,9 +138,8 @@ impl Tracker {
         self.add_to_digest(OUTPUT, output);
     }
 
-    pub(super) fn add_key(&mut self, key: Key, input_digest: u64, output: Option<&impl Serialize>) {
+    pub(super) fn add_key(&mut self, key: Key, input_digest: u64, output: Option<Box<[u8]>>) {
         let Some(limits) = &self.limits else { return };
-        let output = output.map(|output| encode(output, &mut self.encoded).into());
         self.keys.insert(Kept { key, version: self.version, input_digest, output }, limits);
     }
 
@@ -132,15 +157,4 @@ pub(super) fn digest_of_input(input: &impl Serialize) -> u64 {
 /// Returns 0 for a value that cannot be serialized.
 fn digest_of(value: &impl Serialize, counting: Counting) -> u64 {
     catching(|| digest(value, counting)).unwrap_or(0)
-}
-
-/// Reads a kept output or event. A type that would drop a field cannot read it, since a renamed one would be lost.
-pub(super) fn decode<T: described::Value>(bytes: &[u8]) -> Option<T> {
-    catching(|| described::read_whole(bytes)).ok()
-}
-
-/// Returns no bytes for a value that cannot be serialized.
-fn encode<'a>(value: &impl Serialize, buffer: &'a mut Vec<u8>) -> &'a [u8] {
-    buffer.clear();
-    if catching(|| described::write(value, buffer)).is_ok() { buffer } else { &[] }
 }

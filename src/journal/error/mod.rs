@@ -9,6 +9,7 @@ use std::{error, fmt, io};
 use rustix::io::Errno;
 
 use super::entry::{RECORD_BYTES_MAX, Schema};
+use crate::codec::error::{AnyError, Oversize};
 use crate::{Seq, StageEnded};
 
 pub use refusal::StreamRefusal;
@@ -138,7 +139,7 @@ pub enum Error {
     TooLarge {
         /// The number of the message.
         seq: Seq,
-        /// Its size.
+        /// Its size. A state machine stops encoding at the limit, so its input can be larger.
         bytes: usize,
     },
     /// An input is behind a stage that has ended early, so its further messages never come.
@@ -243,6 +244,14 @@ impl Error {
         }
     }
 
+    /// Returns the error for a message that its codec has refused to encode.
+    pub(super) fn of_encoding(seq: Seq, cause: AnyError) -> Self {
+        match cause.downcast::<Oversize>() {
+            Ok(size) => Self::TooLarge { seq, bytes: size.0 },
+            Err(cause) => Self::Codec { seq, source: cause.into() },
+        }
+    }
+
     /// Whether a file could not be opened because the process or the system has no descriptor left.
     pub(super) fn lacks_descriptors(&self) -> bool {
         let Self::Io { source, .. } = self else { return false };
@@ -326,7 +335,10 @@ impl fmt::Display for Error {
                 "message {seq} has {bytes} bytes, too many for this process's limit on the size of files"
             ),
             Self::TooLarge { seq, bytes } => {
-                write!(f, "message {seq} has {bytes} bytes; a record holds {RECORD_BYTES_MAX}")
+                write!(
+                    f,
+                    "message {seq} has at least {bytes} bytes; a record holds {RECORD_BYTES_MAX}"
+                )
             }
             Self::Stage(ended) => write!(f, "an input of the journal is cut off: {ended}"),
             Self::StageInput => f.write_str("an input of a journal cannot be a stage"),

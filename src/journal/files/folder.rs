@@ -106,6 +106,8 @@ pub struct Folder {
     failed_sync: Arc<Mutex<Option<Error>>>,
     /// Each thread is started for a folder.
     pub(in crate::journal) thread_start: Option<ThreadStart>,
+    /// Whether a call that finds the disk full [deletes old history](Self::free_space), and tries again.
+    pub(in crate::journal) frees_space: bool,
 }
 
 impl Folder {
@@ -116,6 +118,7 @@ impl Folder {
             disk: Arc::new(disk),
             failed_sync: Arc::default(),
             thread_start: None,
+            frees_space: false,
         }
     }
 
@@ -251,7 +254,26 @@ impl Folder {
     }
 
     fn named(&self, name: &str, file: Box<dyn DiskFile>) -> File {
-        File { name: name.into(), path: self.path_of(name), file }
+        File { name: name.into(), path: self.path_of(name), file, writing: None }
+    }
+
+    fn named_to_write(&self, name: &str, file: Box<dyn DiskFile>) -> File {
+        let writing = Writing { folder: self.clone(), bytes_max: self.file_bytes_max() };
+        File { writing: Some(writing), ..self.named(name, file) }
+    }
+
+    /// Repeats a call that finds the disk full, for as long as that may free space, and can.
+    fn freeing_space<R>(&self, call: impl Fn() -> io::Result<R>) -> io::Result<R> {
+        loop {
+            match call() {
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::StorageFull | ErrorKind::QuotaExceeded
+                    ) && self.free_space() => {}
+                result => return result,
+            }
+        }
     }
 
     /// Opens a file for reading. None if it does not exist.
@@ -262,7 +284,7 @@ impl Folder {
 
     pub(super) fn open_to_write(&self, name: &str) -> Result<File> {
         let file = self.disk.open_to_write(name).map_err(self.failed_at("open", name))?;
-        Ok(self.named(name, file))
+        Ok(self.named_to_write(name, file))
     }
 
     /// Creates a file durably, or replaces one. After a crash, the name has the whole new file, or what it had before.
@@ -286,8 +308,8 @@ impl Folder {
     pub(super) fn create_temporary(&self, name: &str) -> Result<File> {
         let temporary = format!("{name}{TEMPORARY}");
         self.remove(&temporary)?;
-        let file = self.disk.create(&temporary).map_err(self.failed_at("create", &temporary))?;
-        Ok(self.named(name, file))
+        let file = self.freeing_space(|| self.disk.create(&temporary));
+        Ok(self.named_to_write(name, file.map_err(self.failed_at("create", &temporary))?))
     }
 
     /// Removes a temporary file, since the disk may need the space. If that fails, the next recovery removes it.
@@ -307,7 +329,7 @@ impl Folder {
     }
 
     pub(super) fn rename(&self, from: &str, to: &str) -> Result {
-        self.disk.rename(from, to).map_err(self.failed_at("rename", from))
+        self.freeing_space(|| self.disk.rename(from, to)).map_err(self.failed_at("rename", from))
     }
 
     /// Removes a file, if it exists.
@@ -370,6 +392,14 @@ pub(in crate::journal) struct File {
     pub(super) name: String,
     pub(super) path: PathBuf,
     file: Box<dyn DiskFile>,
+    /// None if the file is open only for reading.
+    writing: Option<Writing>,
+}
+
+struct Writing {
+    folder: Folder,
+    /// The process's limit on the size of files. A write beyond it would end the process.
+    bytes_max: u64,
 }
 
 impl File {
@@ -387,7 +417,14 @@ impl File {
     }
 
     pub(super) fn write(&self, offset: u64, bytes: &[u8]) -> Result {
-        self.file.write(offset, bytes).map_err(self.failed("write"))
+        let written = match &self.writing {
+            Some(Writing { folder, bytes_max }) if offset + bytes.len() as u64 <= *bytes_max => {
+                folder.freeing_space(|| self.file.write(offset, bytes))
+            }
+            Some(_) => Err(ErrorKind::FileTooLarge.into()),
+            None => Err(ErrorKind::Unsupported.into()),
+        };
+        written.map_err(self.failed("write"))
     }
 
     pub(super) fn truncate(&self, size: u64) -> Result {

@@ -101,6 +101,11 @@ impl Folder {
         }
     }
 
+    /// Returns the number of the last record, or 0.
+    pub(in crate::journal) fn last_record(&self) -> Result<Seq> {
+        self.seq_before(Time::from(u64::MAX).into())
+    }
+
     /// Opens the last segment that follows a record before this time. Passes over segments without a good header.
     fn last_segment_before(&self, mut names: Vec<Seq>, time: Time) -> Result<Option<Segment>> {
         let (mut found, mut damage) = (None, None);

@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use super::folder::{Folder, Listing, segment_name, shape_name, snapshot_name};
-use super::format::{Head, Id};
+use super::format::{Frame, Head, Id};
 use super::framed::Framed;
 use super::upstream::{Change, Upstream, commit};
 use crate::Seq;
+use crate::base::log;
 use crate::journal::error::{Error, Result};
 
 /// Returns the newest snapshot of a journal: its number, and the state that was [saved](super::super::Journal::save).
@@ -67,6 +68,14 @@ pub fn prune(folder: impl AsRef<Path>, up_to: Option<Seq>) -> Result<Vec<(PathBu
     Ok(deleted)
 }
 
+/// What a snapshot takes on the disk.
+pub(in crate::journal) struct SnapshotSize {
+    pub(in crate::journal) seq: Seq,
+    pub(in crate::journal) bytes: u64,
+    /// The size of the segments that a prune up to this snapshot leaves.
+    pub(in crate::journal) segment_bytes: u64,
+}
+
 impl Listing {
     /// Returns the number of the newest snapshot, or 0. Fails if that is below `up_to`.
     pub(in crate::journal) fn check_saved(&self, up_to: Seq) -> Result<Seq> {
@@ -116,21 +125,54 @@ impl Folder {
         self.open_file(&snapshot_name(newest))?.map(|file| file.size()).transpose()
     }
 
-    /// Returns the number of each snapshot, and the bytes that a prune up to it would leave. The oldest comes first.
-    pub(in crate::journal) fn sizes_after_prunes(&self) -> Result<Vec<(Seq, u64)>> {
+    /// Returns the sizes of the snapshots, and of the segments behind each. The oldest comes first.
+    pub(in crate::journal) fn snapshot_sizes(&self) -> Result<Vec<SnapshotSize>> {
         let size_of = |name: String| self.open_file(&name)?.map_or(Ok(0), |file| file.size());
         let Listing { snapshots, mut segments, .. } = self.list()?;
-        let (mut sizes, mut bytes, mut first_kept) = (Vec::new(), 0, Seq::MAX);
+        let (mut sizes, mut segment_bytes, mut first_kept) = (Vec::new(), 0, Seq::MAX);
         for seq in snapshots.into_iter().rev() {
-            bytes += size_of(snapshot_name(seq))?;
             while let Some(after) = segments.pop_if(|_| first_kept > seq) {
-                bytes += size_of(segment_name(after))?;
+                segment_bytes += size_of(segment_name(after))?;
                 first_kept = after;
             }
-            sizes.push((seq, bytes));
+            sizes.push(SnapshotSize { seq, bytes: size_of(snapshot_name(seq))?, segment_bytes });
         }
         sizes.reverse();
         Ok(sizes)
+    }
+
+    /// Returns up to so many bytes from the beginning of a snapshot's state, without a check of its sum.
+    pub(in crate::journal) fn peek_at_snapshot(&self, seq: Seq, len: usize) -> Result<Vec<u8>> {
+        let mut bytes = vec![0; len];
+        let file = self.open_file(&snapshot_name(seq))?;
+        let len = file.map_or(Ok(0), |file| file.read(Frame::BYTES as u64, &mut bytes))?;
+        bytes.truncate(len);
+        Ok(bytes)
+    }
+
+    /// Deletes a snapshot between two others, in this folder alone. A crash may bring it back.
+    pub(in crate::journal) fn remove_snapshot(&self, seq: Seq) -> Result {
+        self.remove(&snapshot_name(seq))
+    }
+
+    /// Prunes the older half of the snapshots, in this folder alone, if the folder may do that. Two snapshots stay.
+    ///
+    /// Returns whether it has deleted anything. Any thread of the lock's holder can call it, also beside a prune.
+    pub(in crate::journal) fn free_space(&self) -> bool {
+        let prune = || -> Result<bool> {
+            let snapshots = self.snapshots()?;
+            if snapshots.len() < 2 {
+                return Ok(false);
+            }
+            let up_to = snapshots[(snapshots.len() - 1) / 2];
+            let last = self.open_last_segment()?.header;
+            let names = self.covered_files(last.id, up_to, last.after)?;
+            if !names.is_empty() {
+                log!(WARN, directory = self.path().display(), up_to = up_to; "the disk is full, so the history is pruned");
+            }
+            self.remove_in_order(&names).map(|()| !names.is_empty())
+        };
+        self.frees_space && prune().unwrap_or(false)
     }
 
     /// Fails if another journal has taken the place of this one.

@@ -1,6 +1,7 @@
 //! The stream of a journal, as its files see it. Each change goes to the stream first, and to the folder second.
 
 use std::io::ErrorKind;
+use std::time::Instant;
 
 use super::folder::{File, Folder, Listing, Lock};
 use super::format::{Head, STREAM_MAGIC};
@@ -48,6 +49,12 @@ pub(in crate::journal) trait Upstream: Send + Sync {
 
     /// Lets a standby take over at once.
     fn release(&self);
+
+    /// [Releases](Self::release) the stream, and fails each later change. A snapshot that is on its way is given up.
+    fn release_for_good(&self);
+
+    /// Calls `notify` now and after each renewal of the lease, with a time before which no standby claims the stream.
+    fn on_renewal(&self, notify: Box<dyn Fn(Instant) + Send>);
 
     /// Fills in the figures about the stream.
     fn add_to(&self, stats: &mut Stats);

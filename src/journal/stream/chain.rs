@@ -14,7 +14,7 @@
 //! - Believing a refusal. It can be due to our own earlier attempt, or come from a deposed leader.
 //! - A `Nats-Msg-Id` made of the index. A rival's other bytes are acknowledged as a duplicate.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
@@ -28,6 +28,8 @@ use crate::journal::files::{Change, Folder};
 
 /// The largest piece gets two further seconds.
 const SLOW_BYTES_PER_MS: u64 = 256;
+/// The monotonic clocks of two machines differ in their rates by less than one part in so many.
+const DRIFT_PARTS: u32 = 100;
 
 /// The messages of one run. After an error, the caller appends nothing more: the last message may still arrive.
 pub(super) struct Chain {
@@ -37,6 +39,8 @@ pub(super) struct Chain {
     pub(super) run: u64,
     pub(super) lease_ms: u32,
     pub(super) tip: Tip,
+    /// Gets the [end of the lease](Self::lease_end) after each message.
+    pub(super) on_renewal: Option<Box<dyn Fn(Instant) + Send>>,
 }
 
 impl Chain {
@@ -87,6 +91,7 @@ impl Chain {
             is_sent: false,
             is_beyond_end: false,
         };
+        let sent_at = now();
         match self.link.retry(|link| offer.attempt(link)) {
             Ok(Winner::Ours) => {}
             Ok(Winner::Rival) => return Err(Error::Fenced),
@@ -96,8 +101,20 @@ impl Chain {
             Err(error) => return Err(error),
         }
         self.tip = Tip { index, sum };
-        self.link.health.lock().heard_at = now();
+        let mut health = self.link.health.lock();
+        health.heard_at = now();
+        health.renewed_at = sent_at;
+        drop(health);
+        if let Some(notify) = &self.on_renewal {
+            notify(self.lease_end());
+        }
         Ok(())
+    }
+
+    /// Returns a time before which no standby claims the stream, even if its clock runs a little faster.
+    pub(super) fn lease_end(&self) -> Instant {
+        let lease = Duration::from_millis(self.lease_ms.into());
+        self.link.health.lock().renewed_at + (lease - lease / DRIFT_PARTS)
     }
 }
 

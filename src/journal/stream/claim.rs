@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::{FairMutex, FairMutexGuard, Mutex};
 
@@ -175,12 +175,27 @@ impl Claim {
         })?;
         Ok(Self { tenure, stop: Mutex::new(Some(stop)) })
     }
+
+    /// Appends a mark without a lease, unless that was done. Each later change fails with `refusal`, if there is one.
+    fn end_lease(&self, refusal: Option<Error>) {
+        let Some(stop) = self.stop.lock().take() else { return };
+        stop.send(()).ok();
+        let mut state = self.tenure.state.lock();
+        state.chain.lease_ms = 0;
+        state.chain.on_renewal = None;
+        // Without this mark no record is lost. A standby only waits for the lease.
+        let marked = state.mark(&self.tenure.name);
+        state.failure = state.failure.take().or(refusal);
+        if marked.is_ok() {
+            self.tenure.write_bookmark(state);
+        }
+    }
 }
 
 impl Tenure {
     /// Appends a mark whenever the writer has been idle for the interval.
     fn renew(&self, interval: Duration, stopped: &mpsc::Receiver<()>) -> Result {
-        let time_left = || interval.saturating_sub(now() - self.health.lock().heard_at);
+        let time_left = || interval.saturating_sub(now() - self.health.lock().renewed_at);
         let mut bookmarked_at = now();
         while stopped.recv_timeout(time_left().min(BOOKMARK_EVERY))
             == Err(RecvTimeoutError::Timeout)
@@ -285,14 +300,17 @@ impl Upstream for Claim {
     }
 
     fn release(&self) {
-        let Some(stop) = self.stop.lock().take() else { return };
-        stop.send(()).ok();
-        let mut state = self.tenure.state.lock();
-        state.chain.lease_ms = 0;
-        // Without this mark no record is lost. A standby only waits for the lease.
-        if state.mark(&self.tenure.name).is_ok() {
-            self.tenure.write_bookmark(state);
-        }
+        self.end_lease(None);
+    }
+
+    fn release_for_good(&self) {
+        self.end_lease(Some(Error::Closed));
+    }
+
+    fn on_renewal(&self, notify: Box<dyn Fn(Instant) + Send>) {
+        let chain = &mut self.tenure.state.lock().chain;
+        notify(chain.lease_end());
+        chain.on_renewal = Some(notify);
     }
 
     fn add_to(&self, stats: &mut Stats) {

@@ -109,6 +109,7 @@ impl Folder {
             run: token ^ replica.fingerprint()?,
             lease_ms: ENDLESS,
             tip: Tip::default(),
+            on_renewal: None,
         };
         match upload(&replica, chain, |done| progress(done, total.max(done))) {
             Err(Error::Fenced) => Err(stream.refused(StreamRefusal::Exists)),

@@ -353,6 +353,7 @@ impl Following {
             run: random(),
             lease_ms: self.stream.lease.as_millis() as u32,
             tip,
+            on_renewal: None,
         };
         match chain.mark(&name) {
             Ok(()) => {

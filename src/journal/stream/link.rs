@@ -25,6 +25,8 @@ pub(super) struct Health {
     retries: u64,
     /// When a message was last stored or received.
     pub(super) heard_at: Instant,
+    /// When the writer first sent the last message that is known to be stored. No standby has seen it before that.
+    pub(super) renewed_at: Instant,
 }
 
 impl Health {
@@ -47,7 +49,8 @@ pub(super) struct Link {
 impl Link {
     pub(super) fn new(mut stream: Stream) -> Self {
         stream.forget_servers();
-        let health = Arc::new(Mutex::new(Health { retries: 0, heard_at: now() }));
+        let health =
+            Arc::new(Mutex::new(Health { retries: 0, heard_at: now(), renewed_at: now() }));
         Self { stream, health, connection: None, address: 0, slow_connects: 0, slow_transfers: 0 }
     }
 

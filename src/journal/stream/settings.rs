@@ -71,8 +71,8 @@ impl Stream {
 
     /// Sets for how long this process may be silent as the writer before a standby takes over: 5 s by default.
     ///
-    /// It is kept between 100 ms and a day. No lease is unsafe. But a writer needs one to three seconds to leave a
-    /// frozen server, so a shorter lease than the default causes needless takeovers.
+    /// It is kept between 100 ms and a day. A short lease loses no record. But a writer needs one to three seconds to
+    /// leave a frozen server, so a shorter lease than the default causes needless takeovers.
     #[must_use]
     pub fn lease(self, lease: Duration) -> Self {
         Self { lease: lease.clamp(LEASE_MIN, LEASE_MAX), ..self }

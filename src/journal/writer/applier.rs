@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use crate::Seq;
 use crate::journal::entry::Record;
 use crate::journal::error::{Error, Result};
+use crate::journal::stats::Synced;
 
 /// What the writer does with a message.
 pub(in crate::journal) enum Admission {
@@ -22,11 +23,17 @@ pub(in crate::journal) trait Applier<T>: Send {
     /// Takes a refused message. Returns whether its sender is told. Otherwise the writer records a gap.
     fn refuse(&mut self, message: T, cause: &Error) -> bool;
 
+    /// Sees a tick or a gap before it is added. Returns a message to record in its place, if that has to say more.
+    fn wrap(&mut self, record: Record<!>) -> Option<T>;
+
     /// Takes a record of the open block. A message comes as a replay decodes it, and as it was sent.
     fn keep(&mut self, seq: Seq, record: Record<T>, sent: Option<T>);
 
-    /// Applies the block, which has this time and this size. An error ends the writer.
-    fn apply_block(&mut self, time: SystemTime, bytes: usize) -> Result;
+    /// Applies the block, which has this time. An error ends the writer.
+    fn apply_block(&mut self, time: SystemTime, synced: Synced) -> Result;
+
+    /// Whether the inputs after the first one have to wait. The writer asks before each block.
+    fn holds_inputs(&self) -> bool;
 
     /// Returns when the writer has to record a tick, unless another record comes before.
     fn tick_at(&self) -> Option<SystemTime>;

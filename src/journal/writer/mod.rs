@@ -14,6 +14,9 @@
 //! reading. If they left one after the other, the journal could lack a broadcast in front of a recorded one.
 //!
 //! `gathering` decides when a block ends. With an `applier`, the thread also applies each block that it has stored.
+//!
+//! An applier can have the inputs after the first one wait, while the first one and the ticks go on. The messages that
+//! have waited then have lower numbers than the last record, so their records get the next free numbers.
 
 mod applier;
 mod gathering;
@@ -30,8 +33,8 @@ use super::files::{Appender, BlockBuffer, MessageType};
 use super::shared::{Request, Shared};
 use super::stats::{SlowSyncs, Stats, Synced};
 use crate::base::log;
-use crate::codec::error::panic_message;
-use crate::codec::named::{AnyError, Codec};
+use crate::codec::error::{AnyError, panic_message};
+use crate::codec::named::Codec;
 use crate::engine::{Missing, now};
 use crate::sync::drop_catching;
 use crate::{Event, Merge, Notice, RecvTimeoutError, Seq, StageEnded, TryRecvError};
@@ -65,6 +68,14 @@ pub(super) struct Settings {
     pub(super) segment_bytes: u64,
     /// The pause of an idle writer that polls.
     pub(super) poll: Option<Duration>,
+}
+
+/// Whether the applier has the inputs after the first one wait.
+#[derive(Clone, Copy, PartialEq)]
+enum Hold {
+    Never,
+    Now,
+    Earlier,
 }
 
 pub(super) struct Writer<T> {
@@ -105,7 +116,13 @@ pub(super) struct Writer<T> {
     skipped: Option<Seq>,
     /// The program's inputs that have not ended.
     open_inputs: usize,
-    is_close_requested: bool,
+    hold: Hold,
+    /// The message's own number, if the last record of the open block has another one.
+    renumbered: Option<Seq>,
+    /// The number of the request to close.
+    close_at: Option<Seq>,
+    /// The highest number that the merge has returned, since the last hold if there was one.
+    taken: Seq,
     /// How the writer ends. It takes no further message then.
     end: Option<Result>,
 }
@@ -144,7 +161,10 @@ impl<T: Send + 'static> Writer<T> {
             unstored: 0,
             undeclared: None,
             refused: Vec::new(),
-            is_close_requested: false,
+            hold: Hold::Never,
+            renumbered: None,
+            close_at: None,
+            taken: Seq::ZERO,
             end: None,
         }
     }
@@ -168,17 +188,17 @@ impl<T: Send + 'static> Writer<T> {
         if let Some(Err(error)) = self.appender.take().map(Appender::finish) {
             self.fail(error);
         }
-        // The owner of an applier saves a last snapshot, and releases the stream itself.
-        if let Some(upstream) = upstream.filter(|_| self.applier.is_none()) {
-            upstream.release();
-        }
 
         // The process may end as soon as it learns of the end.
         drop(std::mem::take(&mut self.slow_syncs));
         let end = self.end.take().unwrap_or(Ok(()));
         if let Some(mut applier) = self.applier.take() {
+            // The applier answers no read once a successor can write.
             applier.end(&end);
+            upstream.inspect(|upstream| upstream.release_for_good());
             drop_catching(applier, &mut None);
+        } else if let Some(upstream) = upstream {
+            upstream.release();
         }
         if let Err(error) = &end {
             log!(ERROR, cause = error; "the journal has ended");
@@ -206,9 +226,12 @@ impl<T: Send + 'static> Writer<T> {
         let mut refill = None;
         while self.end.is_none() {
             self.declare(inputs);
+            if self.applier.is_some() && !self.block.has_records() {
+                self.hold_or_resume(inputs);
+            }
             let max @ 1.. = self.allowance().min(BATCH_MAX as u64) as usize else { return };
             let may_park = self.settings.poll.is_none();
-            let waits = may_park && !self.block.has_records();
+            let waits = may_park && !self.block.has_records() && self.close_at.is_none();
             let timeout = if waits { self.time_to_tick() } else { refill.take() };
             // A reader can set a limit during the wait. So a wait takes only enough to tell a single message.
             let max = if waits { max.min(2) } else { max };
@@ -247,9 +270,14 @@ impl<T: Send + 'static> Writer<T> {
                 Err(TryRecvError::Closed) => _ = self.end.get_or_insert(Ok(())),
             }
 
-            // The rest of the batch has left its lanes, and so is recorded, too.
-            if self.is_close_requested {
-                self.end.get_or_insert(Ok(()));
+            // The rest of the batch has left its lanes, and so is recorded, too. So is what has waited for a hold.
+            if let Some(close_at) = self.close_at {
+                if self.hold == Hold::Now {
+                    return;
+                }
+                if self.taken >= close_at || taken == Err(TryRecvError::Empty) {
+                    self.end.get_or_insert(Ok(()));
+                }
             }
             if is_single {
                 return;
@@ -258,6 +286,25 @@ impl<T: Send + 'static> Writer<T> {
                 return self.gathering.note_used_up(limit);
             }
         }
+    }
+
+    /// Has the inputs after the first one wait while the applier wants that, and no close is requested.
+    fn hold_or_resume(&mut self, inputs: &mut Merge<Input<T>>) {
+        let holds =
+            self.origins.len() > 1 && self.close_at.is_none() && self.applier().holds_inputs();
+        if holds && self.hold != Hold::Now {
+            inputs.pause(|id| self.origins[1..].iter().any(|origin| origin.id == id));
+            self.hold = Hold::Now;
+        } else if !holds && self.hold == Hold::Now {
+            inputs.resume();
+            self.hold = Hold::Earlier;
+            self.taken = Seq::ZERO;
+        }
+    }
+
+    /// Returns the number of the next record, for a message or a request with this number.
+    fn record_number(&self, seq: Seq) -> Seq {
+        if self.hold == Hold::Never { seq } else { seq.max(Seq::new(self.block.last().get() + 1)) }
     }
 
     /// Requests the applier's tick if that is due. Otherwise returns when to look again, if there is one.
@@ -280,6 +327,7 @@ impl<T: Send + 'static> Writer<T> {
     #[inline(always)]
     fn take(&mut self, seq: Seq, input: Input<T>) {
         self.unstored += u64::from(matches!(input, Input::Message(..)));
+        self.taken = self.taken.max(seq);
         match input {
             _ if self.end.is_some() => {}
             Input::Message(message, origin) if self.applier.is_some() => {
@@ -290,7 +338,7 @@ impl<T: Send + 'static> Writer<T> {
                 self.ticks += 1;
                 self.add(seq, Record::Tick);
             }
-            Input::Request(Request::Close) => self.is_close_requested = true,
+            Input::Request(Request::Close) => self.close_at = Some(seq),
             Input::Ended => {
                 self.open_inputs -= 1;
                 self.end = (self.open_inputs == 0).then_some(Ok(()));
@@ -327,9 +375,11 @@ impl<T: Send + 'static> Writer<T> {
             Admission::Answered => return self.skip(seq),
             Admission::Refused(cause) => Err(cause),
         };
+        let number = self.record_number(seq);
         match copy {
-            Ok(copy) if self.push_encoded(seq) => {
-                self.applier().keep(seq, Record::Message(copy), Some(message));
+            Ok(copy) if self.push_encoded(number) => {
+                self.renumbered = (number != seq).then_some(seq);
+                self.applier().keep(number, Record::Message(copy), Some(message));
                 self.count_record();
             }
             Ok(_) => {}
@@ -353,7 +403,7 @@ impl<T: Send + 'static> Writer<T> {
     fn encode(&mut self, seq: Seq, message: &T) -> Result {
         self.encoded.clear();
         if let Err(source) = self.codec.encode(message, &mut self.encoded) {
-            return Err(Error::Codec { seq, source: source.into() });
+            return Err(Error::of_encoding(seq, source));
         }
         if self.encoded.len() > RECORD_BYTES_MAX.min(self.block_bytes_max) {
             return Err(Error::TooLarge { seq, bytes: self.encoded.len() });
@@ -405,7 +455,7 @@ impl<T: Send + 'static> Writer<T> {
 
     #[cold]
     fn refuse(&mut self, seq: Seq, origin: usize, cause: Error) {
-        if !self.make_room(seq, 0) {
+        if !self.make_room(self.record_number(seq), 0) {
             return;
         }
         log!(WARN, cause = cause; "a message is refused, and recorded as a gap");
@@ -418,16 +468,26 @@ impl<T: Send + 'static> Writer<T> {
     }
 
     /// Adds a tick or a gap.
-    fn add(&mut self, seq: Seq, record: Record<&[u8]>) {
-        if self.make_room(seq, 0) {
-            if let Some(applier) = &mut self.applier {
-                let missed = if let Record::Gap(missed) = record { Some(missed) } else { None };
-                applier.keep(seq, missed.map_or(Record::Tick, Record::Gap), None);
-            }
-            self.stats.gaps += u64::from(matches!(record, Record::Gap(_)));
-            self.block.push(seq, record);
-            self.count_record();
+    fn add(&mut self, seq: Seq, record: Record<!>) {
+        let number = self.record_number(seq);
+        if !self.make_room(number, 0) {
+            return;
         }
+        if let Some(message) = self.applier.as_mut().and_then(|it| it.wrap(record.clone())) {
+            if let Err(error) = self.encode(seq, &message) {
+                return self.fail(error);
+            }
+            self.block.push(number, Record::Message(&self.encoded));
+            self.applier().keep(number, Record::Message(message), None);
+        } else {
+            self.block.push(number, record.widen());
+            if let Some(applier) = &mut self.applier {
+                applier.keep(number, record.widen(), None);
+            }
+        }
+        self.renumbered = (number != seq).then_some(seq);
+        self.stats.gaps += u64::from(matches!(record, Record::Gap(_)));
+        self.count_record();
     }
 
     /// Prepares the block for a record with a message of so many bytes. False if the writer has ended.
@@ -471,14 +531,14 @@ impl<T: Send + 'static> Writer<T> {
         self.gathering.note_sync(synced.bytes, synced.took);
         self.block.clear();
         self.unstored -= std::mem::take(&mut self.messages_in_block);
-        self.undeclared = Some(last);
+        self.undeclared = Some(self.renumbered.take().unwrap_or(last));
 
         let records = stats.records - std::mem::replace(&mut self.published, stats.records);
         self.shared.publish(appender.head(), stats, Added { records, since: time.into() });
         self.slow_syncs.note(synced, ended);
 
         if let Some(applier) = &mut self.applier {
-            let applied = applier.apply_block(time, synced.bytes);
+            let applied = applier.apply_block(time, synced);
             self.tick_at = applier.tick_at();
             if let Err(error) = applied {
                 self.fail(error);

@@ -20,8 +20,10 @@ const EVENTS_MAX: usize = 1024;
 #[non_exhaustive]
 pub struct Event {
     /// The names of the supervisors above the child, from the root down, with `/` between them.
+    #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
     pub supervisor: Arc<str>,
     /// The name of the child.
+    #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
     pub child: Arc<str>,
     /// What has happened.
     pub change: Change,

@@ -16,6 +16,7 @@ use crate::supervise::rules::{Entry, State};
 #[non_exhaustive]
 pub struct Tree {
     /// Its name.
+    #[cfg_attr(feature = "serde", serde(with = "crate::base::serde_arc"))]
     pub name: Arc<str>,
     /// What it is doing.
     pub state: State,

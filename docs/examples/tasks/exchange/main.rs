@@ -9,7 +9,7 @@
 //! again: it prints the book that it had. `nc` makes you a client; [`gateway`] has the lines.
 //!
 //! An answer means that the request is on the disk. Clients that send more than the book can apply have to wait. After
-//! Ctrl-C, all that was stored is applied and answered, and a last snapshot is saved.
+//! Ctrl-C, all that was stored is applied and answered. Without a stream, a last snapshot is saved.
 //!
 //! With `--features jetstream`, a second process can take over. `failover` shows it.
 

@@ -33,6 +33,18 @@ impl<T: Send + 'static> Receiver<T> {
 }
 
 impl<M: 'static> Merge<M> {
+    /// Stops reading the receivers whose ids are chosen, so that their senders wait.
+    ///
+    /// The caller has [declared](Self::declare_stored) all that the merge has returned.
+    pub(crate) fn pause(&mut self, is_chosen: impl Fn(u64) -> bool) {
+        self.reader.inputs.pause(|endpoint| is_chosen(endpoint.id));
+    }
+
+    /// Reads the paused receivers again. Their messages come next, with lower numbers than the merge has returned.
+    pub(crate) fn resume(&mut self) {
+        self.reader.inputs.resume();
+    }
+
     /// Returns the lowest number of a message that waits at an input, also if a dependency holds that back.
     pub(crate) fn first_waiting(&mut self) -> Option<Seq> {
         let mut first = u64::MAX;

@@ -15,7 +15,7 @@ use std::time::SystemTime;
 
 use super::copy::make_like;
 use crate::Seq;
-use crate::journal::entry::MACHINE_PREFIX;
+use crate::journal::entry::MachineFormat;
 use crate::journal::error::{Error, Result};
 use crate::journal::files::cursor::Cursor;
 use crate::journal::files::folder::{File, Folder, HEAD, Listing, segment_name};
@@ -141,7 +141,7 @@ impl<'a> Part<'a> {
         listing.snapshots.retain(|seq| *seq >= first);
         // A state machine has its first state in a snapshot, too. A plain log has none, wherever it begins.
         let needs_snapshot =
-            schema.name.starts_with(MACHINE_PREFIX) || first > Seq::ZERO && saved.is_some();
+            MachineFormat::split(&schema.name).is_some() || first > Seq::ZERO && saved.is_some();
         let too_early = || match earliest_state(backup, &listing, first, &head) {
             _ if !needs_snapshot => Error::BeforeHistory { earliest: Some(first) },
             Ok(earliest) => Error::BeforeHistory { earliest },

@@ -5,13 +5,18 @@ use std::fs;
 use crate::process::{Build, Outcome, Process, expect};
 use crate::trials::Trial;
 
-pub(crate) const ALL: [(&str, Trial); 3] = [
+pub(crate) const ALL: [(&str, Trial); 2] = [
     ("mirrors follow saves and prunes, and a standby takes over", mirrors_and_a_standby),
     ("a standby follows a shape that grows, and takes over", a_shape_that_grows),
+];
+
+/// The old build cannot read the records of a new `Durable`, so these trials have one direction.
+pub(crate) const UPGRADES: [(&str, Trial); 2] = [
     (
         "a `Durable` takes over from a killed one, with its keys, events and timers",
         a_killed_durable,
     ),
+    ("the old `Durable` starts again while the new one has recorded nothing", a_rollback),
 ];
 
 /// Starts a server, and creates a stream from the directory `writer`. Returns the server and the stream's URL.
@@ -56,8 +61,8 @@ fn a_killed_durable(from: &Build<'_>, to: &Build<'_>) -> Outcome {
         ],
     )?;
 
-    // The first build starts again in the directory that it was killed in, and takes over after a close.
-    let mut restarted = from.typed(&format!("durable {url} writer"))?;
+    // The new build starts in the directory that the old one was killed in, and takes over after a close.
+    let mut restarted = to.typed(&format!("durable {url} writer"))?;
     restarted.expect_lines(&["standing by"])?;
     standby.succeed()?;
     converse(
@@ -71,6 +76,22 @@ fn a_killed_durable(from: &Build<'_>, to: &Build<'_>) -> Outcome {
         ],
     )?;
     restarted.succeed().map(drop)
+}
+
+fn a_rollback(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let (_server, url) = create_stream(from, "till")?;
+    let runs: [(_, &[_]); 3] = [
+        (from, &[("pay a 5", "5")]),
+        (to, &[("pay a 5", "5"), ("save", "saved")]),
+        (from, &[("pay a 5", "5"), ("pay b 1", "6")]),
+    ];
+    for (build, dialogue) in runs {
+        let mut writer = build.typed(&format!("durable {url} writer"))?;
+        writer.expect_lines(&["standing by"])?;
+        converse(&mut writer, dialogue)?;
+        writer.succeed()?;
+    }
+    Ok(())
 }
 
 fn a_shape_that_grows(from: &Build<'_>, to: &Build<'_>) -> Outcome {
