@@ -3,7 +3,6 @@
 //! It ignores the order within collections, because two equal `HashSet`s differ in it. Journals store digests, so
 //! `docs/internals/wire.md` fixes the hash.
 
-use std::collections::BTreeSet;
 use std::mem::{discriminant, take};
 
 use serde::Serialize;
@@ -11,7 +10,9 @@ use smallvec::SmallVec;
 
 use super::error::{Result, catching};
 use super::survey::{Survey, Trial};
-use super::tokens::{Number, Token, tokenize};
+#[cfg(all(feature = "journal", unix))]
+use super::tokens::tokenize;
+use super::tokens::{Number, Token, tokenize_with_variants};
 use super::tuples::{self, Form, Last, Likeness, note};
 
 /// Returns a hash with one more word in it. The first hash is 0. This is a step of SplitMix64.
@@ -56,6 +57,7 @@ impl Digester {
             Token::Array => self.open(11),
             Token::Map => self.open(12),
             Token::Type(name) => self.string(13, name.as_bytes()),
+            Token::Variant(variant) => self.words([14, variant]),
             Token::Separator if self.level.is_ordered => {}
             Token::Separator => {
                 self.level.sum = self.level.sum.wrapping_add(take(&mut self.level.hash));
@@ -139,29 +141,29 @@ pub(crate) type ReadBack<'a, T> = &'a dyn Fn(&mut Survey) -> Result<T>;
 pub(crate) fn compare<T: Serialize>(original: &T, read: ReadBack<'_, T>) -> Result<Likeness> {
     let mut survey = Survey::default();
     let copy = read(&mut survey)?;
-    compare_copy(original, &copy, survey, read)
+    compare_copy(original, &copy, &survey, read)
 }
 
 /// Compares a value with a copy that `read` has made for this survey.
 pub(crate) fn compare_copy<T: Serialize>(
     original: &T,
     copy: &T,
-    survey: Survey,
+    survey: &Survey,
     read: ReadBack<'_, T>,
 ) -> Result<Likeness> {
     // Two variants of an untagged enum can have the same tokens.
     if discriminant(original) != discriminant(copy) {
         return Ok(Likeness::Changed);
     }
-    let unread = survey.unread.into_inner();
-    let (original, copy) = (Summary::of(original, &unread)?, Summary::of(copy, &unread)?);
+    let summary_of = |value: &T| Summary::of(value, survey);
+    let (original, copy) = (summary_of(original)?, summary_of(copy)?);
     if original.digest != copy.digest {
         return Ok(Likeness::Changed);
     }
 
-    let read = |survey: &mut Survey| catching(|| Summary::of(&read(survey)?, &unread));
+    let read = |survey: &mut Survey| catching(|| summary_of(&read(survey)?));
     let is_needed = |last: &Last, tuple| needs_filled_fields(last, tuple, &read);
-    Ok(tuples::compare(&original.tuples, &copy.tuples, &survey.unfilled.into_inner(), &is_needed))
+    Ok(tuples::compare(&original.tuples, &copy.tuples, &survey.unfilled.borrow(), &is_needed))
 }
 
 /// Runs the two [trials](super::survey) for a tuple that has written `last`.
@@ -184,13 +186,14 @@ struct Summary {
 }
 
 impl Summary {
-    /// The values of the `unread` fields do not count.
-    fn of<T: Serialize>(value: &T, unread: &BTreeSet<String>) -> Result<Self> {
+    /// The values of the fields that the survey has found unread do not count.
+    fn of<T: Serialize>(value: &T, survey: &Survey) -> Result<Self> {
+        let (unread, variants) = (survey.unread.borrow(), survey.variants.borrow());
         let mut digester = Digester::default();
         let mut tuples = Vec::new();
         // Within the value of such a field: how many of its arrays and maps are open.
         let mut ignored_levels = None::<usize>;
-        tokenize(value, |token| match (token, ignored_levels) {
+        let mut add = |token: Token<'_>| match (token, ignored_levels) {
             (Token::Last(last), None) => note(&mut tuples, *last),
             // After the name of a variant without data, the container can end.
             (_, None) | (Token::End, Some(0)) => {
@@ -200,8 +203,12 @@ impl Summary {
             }
             (Token::Array | Token::Map, Some(levels)) => ignored_levels = Some(levels + 1),
             (Token::End, Some(levels)) => ignored_levels = Some(levels - 1).filter(|it| *it > 0),
-            (Token::Type(_) | Token::Some, _) | (_, Some(1..)) => {}
+            (Token::Type(_) | Token::Some | Token::Variant(_), _) | (_, Some(1..)) => {}
             (_, Some(0)) => ignored_levels = None,
+        };
+        tokenize_with_variants(value, variants.as_ref(), &mut |token| {
+            add(token);
+            survey.stop.step()
         })?;
         Ok(Self { digest: digester.level.hash, tuples })
     }

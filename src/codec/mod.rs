@@ -3,9 +3,11 @@
 //! | File | Subject |
 //! |---|---|
 //! | `message`, `error`, `depth` | which types there are; why a value is refused; the limit of nesting |
+//! | `stop` | ending the work on a large value early |
 //! | `compact/` | postcard, and the shapes of types |
 //! | `tokens`, `digest` | a value as tokens; their digest, by which two values are compared |
 //! | `tuples` | whether a tuple with omitted fields keeps its value |
+//! | `variants` | which variant an untagged enum has, within a stored value |
 //! | `survey`, `observed` | what a reader notes of tuples; how the reader of JSON does that |
 //! | `described/` | a value in CBOR |
 //! | `named` | the trait for codecs, postcard and JSON |
@@ -22,8 +24,10 @@ pub(crate) mod named;
 mod observed;
 #[cfg(all(feature = "journal", unix))]
 pub(crate) mod skipping;
+pub(crate) mod stop;
 #[cfg(all(feature = "journal", unix))]
 pub(crate) mod stored;
 pub(crate) mod survey;
 pub(crate) mod tokens;
 pub(crate) mod tuples;
+mod variants;

@@ -19,6 +19,7 @@ use super::compact::{self, Fit, Shape};
 use super::described::{self, Value};
 use super::digest::{ReadBack, compare_copy};
 use super::error::{Error, Result, catching};
+use super::stop::Stop;
 use super::survey::{Survey, TypeNames};
 use super::tokens::Token;
 use super::tuples::{AMBIGUOUS, Likeness};
@@ -26,10 +27,7 @@ use super::tuples::{AMBIGUOUS, Likeness};
 const POSTCARD: u8 = 0xff;
 const FAILURE: u8 = 0xfe;
 
-/// A long encoding asks whether it may go on, after each so many bytes.
-const BYTES_PER_QUESTION: usize = 64 << 10;
-
-const CHANGED: &str = "its `Deserialize` returns another value than `Serialize` was given, as with an untagged enum \
+pub(crate) const CHANGED: &str = "its `Deserialize` returns another value than `Serialize` was given, as with an untagged enum \
      whose variants look alike, or a field that is left out although it is not its default";
 
 /// Writes and reads the stored values of one type.
@@ -68,26 +66,29 @@ impl<T: Value + 'static> Encoding<T> {
         if self.write_compact(value).is_ok_and(|fit| fit <= Fit::Partial) {
             return Ok(());
         }
-        self.read_back(value, out, |_| {}).map(drop)
+        self.read_back(value, out, &Stop::default(), |_| {}).map(drop)
     }
 
     /// Writes a value of any size, and returns its bytes with the copy that they give. `finish` completes that copy.
     ///
-    /// Returns none if the bytes would be more than `bytes_max`, or as soon as `goes_on` returns false.
+    /// Returns none if the bytes would be more than `bytes_max`, or if the work was stopped.
     pub(crate) fn write_and_read(
         &mut self,
         value: &T,
         bytes_max: usize,
-        goes_on: &dyn Fn() -> bool,
+        stop: &Stop,
         finish: fn(&mut T),
     ) -> Result<Option<(Vec<u8>, Decoded<T>)>> {
-        let mut collections = TypeNames::default();
-        let Some(mut bytes) = write_within(value, bytes_max, goes_on, &mut collections)? else {
-            return Ok(None);
+        let mut round_trip = || {
+            let mut collections = TypeNames::default();
+            let Some(mut bytes) = write_within(value, bytes_max, stop, &mut collections)? else {
+                return Ok(None);
+            };
+            let mut copy = self.read_back(value, &mut bytes, stop, finish)?;
+            copy.collections.0.extend(collections.0);
+            Ok(Some((bytes, copy)))
         };
-        let mut copy = self.read_back(value, &mut bytes, finish)?;
-        copy.collections.0.extend(collections.0);
-        Ok(Some((bytes, copy)))
+        round_trip().or_else(|error| if stop.is_wanted() { Ok(None) } else { Err(error) })
     }
 
     /// Returns the copy that the CBOR of a value gives. If only postcard keeps the value, that replaces the CBOR.
@@ -95,25 +96,25 @@ impl<T: Value + 'static> Encoding<T> {
         &mut self,
         value: &T,
         bytes: &mut Vec<u8>,
+        stop: &Stop,
         finish: fn(&mut T),
     ) -> Result<Decoded<T>> {
-        let cause = match self.read_equal(value, bytes, finish) {
+        let read_equal = |encoding: &Self, bytes: &[u8]| {
+            read_equal(value, stop, &|survey| {
+                let mut copy = encoding.read_noting(bytes, survey)?;
+                finish(&mut copy);
+                Ok(copy)
+            })
+        };
+        let cause = match read_equal(self, bytes) {
             Ok(copy) => return Ok(copy),
             Err(cause) => cause,
         };
-        if !self.shape.is_complete() || self.write_compact(value).is_err() {
+        if stop.is_wanted() || !self.shape.is_complete() || self.write_compact(value).is_err() {
             return Err(cause);
         }
         *bytes = [&[POSTCARD][..], &self.fingerprint(), &self.compact].concat();
-        self.read_equal(value, bytes, finish).map_err(|_| cause)
-    }
-
-    fn read_equal(&self, value: &T, bytes: &[u8], finish: fn(&mut T)) -> Result<Decoded<T>> {
-        read_equal(value, &|survey| {
-            let mut copy = self.read_noting(bytes, survey)?;
-            finish(&mut copy);
-            Ok(copy)
-        })
+        read_equal(self, bytes).map_err(|_| cause)
     }
 
     fn write_compact(&mut self, value: &T) -> Result<Fit> {
@@ -165,36 +166,38 @@ pub(crate) fn to_json(bytes: &[u8]) -> Result<String> {
     described::to_json(bytes)
 }
 
-/// Returns a value in CBOR. Returns none if that would be more than `bytes_max`, or as soon as `goes_on` returns false.
+/// Returns a value in CBOR, or none if that would be more than `bytes_max`.
 pub(crate) fn write_within<T: Value>(
     value: &T,
     bytes_max: usize,
-    goes_on: &dyn Fn() -> bool,
+    stop: &Stop,
     collections: &mut TypeNames,
 ) -> Result<Option<Vec<u8>>> {
-    let mut bytes = Vec::new();
-    let mut next_question = BYTES_PER_QUESTION.min(bytes_max);
-    let mut has_stopped = false;
+    let (mut bytes, mut is_too_large) = (Vec::new(), false);
     let written = described::write_checking(value, &mut bytes, |token, len| {
         if let Token::Sequence(name) | Token::Entries(name) = token {
             collections.insert(name);
         }
-        if len > next_question {
-            next_question = len.saturating_add(BYTES_PER_QUESTION).min(bytes_max);
-            has_stopped |= len > bytes_max || !goes_on();
-        }
-        if has_stopped { Err(Error::new("the encoding has stopped")) } else { Ok(()) }
+        is_too_large |= len > bytes_max;
+        if is_too_large { Err(Error::new("the value is too large")) } else { stop.step() }
     });
-    if has_stopped { Ok(None) } else { written.map(|()| Some(bytes)) }
+    if is_too_large { Ok(None) } else { written.map(|()| Some(bytes)) }
 }
 
 /// Returns the copy that `read` makes of a value, or why it is not equal.
-pub(crate) fn read_equal<T: Value>(value: &T, read: ReadBack<'_, T>) -> Result<Decoded<T>> {
+pub(crate) fn read_equal<T: Value>(
+    value: &T,
+    stop: &Stop,
+    read: ReadBack<'_, T>,
+) -> Result<Decoded<T>> {
     let mut survey = survey_of_collections();
+    survey.stop = stop.clone();
     let copy = catching(|| read(&mut survey))?;
-    let collections = survey.collections.take().unwrap_or_default().into_inner();
-    match compare_copy(value, &copy, survey, read)? {
-        Likeness::Equal => Ok(Decoded { value: copy, collections }),
+    match compare_copy(value, &copy, &survey, read)? {
+        Likeness::Equal => Ok(Decoded {
+            value: copy,
+            collections: survey.collections.unwrap_or_default().into_inner(),
+        }),
         Likeness::Ambiguous => Err(Error::new(AMBIGUOUS)),
         Likeness::Changed => Err(Error::new(CHANGED)),
     }
@@ -212,5 +215,36 @@ impl TypeNames {
         let is_separator = |it: char| !it.is_alphanumeric() && !"_:".contains(it);
         let mut paths = self.0.values().flat_map(|it| it.split(is_separator));
         paths.any(|path| path.split_once("::").is_some_and(|(first, _)| first == name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use parking_lot::Mutex;
+
+    use super::*;
+
+    #[test]
+    fn a_stop_ends_the_writing_the_reading_and_the_comparison() {
+        let value = vec![0_u8; 20_000];
+        let questions_until = |last: usize| {
+            let questions = Arc::new(Mutex::new(0));
+            let counted = questions.clone();
+            let stop = Stop::when(move || {
+                *counted.lock() += 1;
+                *counted.lock() >= last
+            });
+            let encoded =
+                Encoding::new().write_and_read(&value, usize::MAX, &stop, |_| {}).unwrap();
+            let questions = *questions.lock();
+            encoded.map(|_| questions)
+        };
+
+        // An element has three tokens, which are written once and compared twice, and it is read once.
+        let all = questions_until(usize::MAX).unwrap();
+        assert!(all >= 20_000 * 10 / 4096 - 2, "{all}");
+        assert!((1..=all).step_by(3).all(|last| questions_until(last).is_none()));
     }
 }

@@ -13,7 +13,9 @@ use std::marker::PhantomData;
 use fnv::FnvHashMap;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
+use super::stop::Stop;
 use super::tuples::{Element, Form, Kind, Unfilled, note};
+use super::variants::Variants;
 
 /// The notes of one reading. The default changes nothing of the message.
 #[derive(Default)]
@@ -26,6 +28,9 @@ pub(crate) struct Survey {
     pub(super) may_have_ignored: Cell<bool>,
     /// The fields that the type writes and never reads, as with `skip_deserializing`. Only a strict reading notes them.
     pub(super) unread: RefCell<BTreeSet<String>>,
+    /// The types that have asked for any value, as an untagged enum does. Only a strict reading notes them.
+    pub(super) variants: RefCell<Option<Variants>>,
+    pub(super) stop: Stop,
     /// The visitors of the sequences and maps. None unless the caller asks for them.
     pub(super) collections: Option<RefCell<TypeNames>>,
 }

@@ -7,6 +7,7 @@ use serde::ser::{self, Serialize, Serializer};
 use super::depth::Depth;
 use super::error::{Error, Result};
 use super::tuples::{Last, Owner};
+use super::variants::Variants;
 
 type Name = &'static str;
 type Sink<'s> = &'s mut dyn FnMut(Token<'_>) -> Result;
@@ -62,11 +63,17 @@ pub(crate) enum Token<'a> {
     /// Follows the beginning of a sequence, with the name of its Rust type. Only the digest uses it.
     Sequence(Name),
     /// Follows the beginning of a map, with the name of its Rust type. It is no part of the value.
+    #[cfg_attr(
+        not(all(feature = "journal", unix)),
+        expect(dead_code, reason = "for stored values")
+    )]
     Entries(Name),
     /// Ends an element of a collection, whose order may be arbitrary. Only the digest uses it.
     Separator,
     /// Precedes the last element of a tuple. Only a comparison uses it.
     Last(&'a Last),
+    /// Precedes a value that may be an untagged enum, and stands for its variant. Only a comparison has it.
+    Variant(u64),
 }
 
 /// Passes the tokens of a value to `sink`.
@@ -79,12 +86,22 @@ pub(crate) fn tokenize<T: Serialize>(value: &T, mut sink: impl FnMut(Token<'_>))
 
 /// Passes the tokens of a value to `sink`, until that fails.
 pub(crate) fn try_tokenize<T: Serialize>(value: &T, sink: Sink<'_>) -> Result {
+    tokenize_with_variants(value, None, sink)
+}
+
+/// Passes the tokens of a value to `sink`, and also the variants of these types.
+pub(super) fn tokenize_with_variants<T: Serialize>(
+    value: &T,
+    variants: Option<&Variants>,
+    sink: Sink<'_>,
+) -> Result {
     let (owner, owner_name) = (Owner::of(value), type_name::<T>());
-    value.serialize(&mut Tokenizer { sink, depth: Depth::default(), owner, owner_name })
+    value.serialize(&mut Tokenizer { sink, variants, depth: Depth::default(), owner, owner_name })
 }
 
 struct Tokenizer<'s> {
     sink: Sink<'s>,
+    variants: Option<&'s Variants>,
     depth: Depth,
     /// The value whose `Serialize` was called last.
     owner: Owner,
@@ -93,10 +110,13 @@ struct Tokenizer<'s> {
 
 impl<'s> Tokenizer<'s> {
     /// Returns the serializer for a value.
-    fn at<T: ?Sized>(&mut self, value: &T) -> &mut Self {
+    fn at<T: ?Sized>(&mut self, value: &T) -> Result<&mut Self> {
         self.owner = Owner::of(value);
         self.owner_name = type_name::<T>();
-        self
+        if let Some(variant) = self.variants.and_then(|it| it.of(value)) {
+            self.emit(&[Token::Variant(variant)])?;
+        }
+        Ok(self)
     }
 
     fn tuple(&mut self, name: Option<Name>, len: usize) -> Tuple<'_, 's> {
@@ -166,7 +186,7 @@ impl<'t, 's> Serializer for &'t mut Tokenizer<'s> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
-        value.serialize(self.open(&[Token::Some])?.at(value))?;
+        value.serialize(self.open(&[Token::Some])?.at(value)?)?;
         self.close(&[])
     }
 
@@ -179,7 +199,7 @@ impl<'t, 's> Serializer for &'t mut Tokenizer<'s> {
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, of: Name, value: &T) -> Result {
-        value.serialize(self.open(&[Token::Type(of)])?.at(value))?;
+        value.serialize(self.open(&[Token::Type(of)])?.at(value)?)?;
         self.close(&[])
     }
 
@@ -216,7 +236,8 @@ impl<'t, 's> Serializer for &'t mut Tokenizer<'s> {
         name: Name,
         value: &T,
     ) -> Result {
-        value.serialize(self.open(&[Token::Type(of), Token::Map, Token::Name(name)])?.at(value))?;
+        value
+            .serialize(self.open(&[Token::Type(of), Token::Map, Token::Name(name)])?.at(value)?)?;
         self.close(&[Token::End])
     }
 
@@ -246,7 +267,7 @@ macro_rules! containers {
             $(
                 fn $method<T: Serialize + ?Sized>(&mut self, $($name: Name,)? value: &T) -> Result {
                     $(self.emit(&[Token::Name($name)])?;)?
-                    value.serialize(self.at(value))?;
+                    value.serialize(self.at(value)?)?;
                     self.emit(&$after)
                 }
 
@@ -300,7 +321,7 @@ macro_rules! tuples {
 
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
                 self.announce(value)?;
-                value.serialize(self.tokenizer.at(value))
+                value.serialize(self.tokenizer.at(value)?)
             }
 
             fn end(self) -> Result {

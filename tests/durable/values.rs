@@ -42,7 +42,8 @@ fn a_value_that_does_not_come_back_is_refused_or_names_the_cause() {
     let huge = Order::Place(Note::Side(Side::Huge { size: u128::MAX }));
     let deep = (0..1_000_000).fold(Note::Plain(0), |note, _| Note::Nested(Box::new(note)));
     for (order, cause) in [(huge, "u128"), (Order::Place(deep), "nested deeper")] {
-        assert_fails!(book.call(order), CallError::Refused(it @ Refusal::BadInput(_)) if it.to_string().contains(cause));
+        let refused = book.call(order);
+        assert_fails!(refused, CallError::Refused(it @ Refusal::BadInput(_)) if it.to_string().contains(cause));
     }
     assert_eq!(book.stats().journal.records, 0);
 
@@ -222,9 +223,33 @@ fn a_debit_never_comes_back_as_a_credit() {
 }
 
 #[test]
+fn a_debit_within_another_value_never_comes_back_as_a_credit() {
+    #[derive(Clone, Debug, Serialize, Deserialize)]
+    struct Batch {
+        first: Booking,
+        rest: Vec<Booking>,
+    }
+    impl Sample for Batch {
+        fn sample() -> Self {
+            Self { first: Booking::Credit { cents: 1 }, rest: vec![Booking::Debit { cents: 2 }] }
+        }
+    }
+    assert_all_have(outcomes::<Batch>(), "returns another value");
+
+    let mut echo = TestMachine::new(Echo::<Batch>(None));
+    let mut call = |first, key| {
+        let rest = vec![Booking::Credit { cents: 2 }];
+        echo.call_once(key, Place::Input(Batch { first, rest }))
+    };
+    call(Booking::Credit { cents: 1 }, "a").unwrap();
+    assert_fails!(call(Booking::Debit { cents: 1 }, "b"), CallError::Refused(Refusal::BadInput(_)));
+}
+
+#[test]
 fn an_input_above_the_limit_is_refused_when_its_encoding_reaches_that() {
     let refusal = TestMachine::new(Teller).call_once("key", Booking::Many(Counted(1000)));
-    assert_fails!(refusal, CallError::Refused(Refusal::BadInput(it)) if matches!(**it, journal::Error::TooLarge { .. }));
+    let Err(CallError::Refused(Refusal::BadInput(cause))) = refusal else { panic!("{refusal:?}") };
+    assert!(matches!(*cause, journal::Error::TooLarge { .. }), "{cause}");
     assert_eq!(WRITTEN.get(), RECORD_BYTES_MAX >> 20);
 }
 

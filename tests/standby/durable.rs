@@ -13,7 +13,7 @@ use crate::bank::{
     Bank, Branch, Event, Input, LONG, Note, Rules, add_all, assert_fails, balance, drain, let_pass,
     snapshots,
 };
-use crate::book::{Book, Ledger, containers};
+use crate::book::{Book, LARGE, Ledger, POOL, containers};
 use crate::machine::{LEASE, Machine, finish, machines, within};
 
 fn standby(machine: &Machine, rules: Rules) -> Durable<Bank> {
@@ -191,8 +191,35 @@ fn slabs_keep_their_ids_through_takeovers_with_a_small_state_and_a_large_one() {
     }
 }
 
-/// Has the next call of a machine's route wait for the test. Returns what tells that it waits, and what lets it go on by
-/// its drop.
+#[test]
+fn a_standby_of_the_next_version_converts_the_state_that_a_restart_would() {
+    // The state is reloaded only since a replay has differed, which a standby that has followed does not know.
+    for count_after_save in [0, 7] {
+        let (mut rng, mut ledger) = (Rng::with_seed(1), Ledger::default());
+        let (_, [a, b]) = machines();
+        a.route.state.lock().piece_bytes = Some(256 << 10);
+        let old = a.disk.folder().durable(|| Book::<false>::new(POOL(), LARGE));
+        let old = old.stream(a.stream()).open().unwrap();
+        take_over(&a, &old);
+        let new = b.disk.folder().durable::<Book<true>>(|| unreachable!());
+        let new = new.stream(b.stream()).open().unwrap();
+        for _ in 0..3 {
+            ledger.trade(&old, &mut rng, 7);
+            old.save().unwrap();
+        }
+        ledger.trade(&old, &mut rng, count_after_save);
+        assert_eq!(old.stats().differences, 1);
+
+        old.close().unwrap();
+        take_over(&b, &new);
+        ledger.trade(&new, &mut rng, 3);
+        let last = new.close().unwrap();
+        ledger.check_state(b.disk.folder().replay::<Book<true>>(last).unwrap().state());
+    }
+}
+
+/// Has the next call of a machine's route wait for the test. Returns what tells that it waits, and what lets it go on
+/// by its drop.
 fn hold_next_call(machine: &Machine) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
     let ((entered, entries), (permit, permits)) = (mpsc::channel(), mpsc::channel());
     let mut route = machine.route.state.lock();

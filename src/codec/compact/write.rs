@@ -63,6 +63,10 @@ struct Writer<'a> {
     fit: Fit,
     len_max: usize,
     /// The length that `out` would at least have reached, if the writer has stopped at `len_max`.
+    #[cfg_attr(
+        not(all(feature = "journal", unix)),
+        allow(dead_code, reason = "for a state machine")
+    )]
     len_min: usize,
 }
 

@@ -55,7 +55,8 @@ impl Output<'_> {
             | Token::Sequence(_)
             | Token::Entries(_)
             | Token::Separator
-            | Token::Last(_) => {
+            | Token::Last(_)
+            | Token::Variant(_) => {
                 self.somes = somes;
             }
             Token::Some => self.somes = somes + 1,
@@ -189,6 +190,11 @@ impl<'de> Input<'de> {
             Header::Break => Token::End,
             _ => return Err(malformed()),
         })
+    }
+
+    /// Returns a number that is the same until a token is read from the bytes.
+    pub(super) fn position(&self) -> usize {
+        self.rest.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -81,6 +81,8 @@ struct Reader<'de> {
     identifier: Option<&'de str>,
     /// The name of the last variant with data.
     variant: &'de str,
+    /// The position of the last value that was read as any value.
+    any_at: Option<usize>,
 }
 
 impl<'de> Reader<'de> {
@@ -101,6 +103,7 @@ impl<'de> Reader<'de> {
             survey,
             identifier: None,
             variant: "",
+            any_at: None,
         }
     }
 
@@ -135,6 +138,18 @@ impl<'de> Reader<'de> {
         self.depth.enter()?;
         let value = visit(self);
         self.depth.leave();
+        value
+    }
+
+    /// Reads a field or an element. A strict reading notes its type if that may be an untagged enum.
+    #[inline]
+    fn part<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value> {
+        self.survey.stop.step()?;
+        let position = self.input.position();
+        let value = seed.deserialize(&mut *self);
+        if self.any_at == Some(position) && self.unknown_fields == UnknownFields::Refused {
+            self.survey.variants.borrow_mut().get_or_insert_default().add::<S::Value>();
+        }
         value
     }
 
@@ -291,14 +306,17 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.input.peek()? {
-            Token::Some | Token::Array | Token::Map => return self.buffered(visitor),
-            Token::Number(number) if !number.exact_f32().is_some_and(f32::is_finite) => {
-                self.audit.precise.push(number);
-            }
-            _ => {}
+        let position = self.input.position();
+        let token = self.input.peek()?;
+        if let Token::Number(number) = token
+            && !number.exact_f32().is_some_and(f32::is_finite)
+        {
+            self.audit.precise.push(number);
         }
-        self.value(visitor)
+        let is_container = matches!(token, Token::Some | Token::Array | Token::Map);
+        let value = if is_container { self.buffered(visitor) } else { self.value(visitor) };
+        self.any_at = Some(position);
+        value
     }
 
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -394,7 +412,7 @@ impl<'de> de::SeqAccess<'de> for Reader<'de> {
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
         match self.input.peek()? {
             Token::End => Ok(None),
-            _ => seed.deserialize(self).map(Some),
+            _ => self.part(seed).map(Some),
         }
     }
 }
@@ -476,7 +494,7 @@ impl<'de> de::MapAccess<'de> for Entries<'_, 'de> {
         }
 
         self.reader.identifier = None;
-        let key = seed.deserialize(&mut *self.reader)?;
+        let key = self.reader.part(seed)?;
         let identifier = self.reader.identifier.take();
         if let Some(name) = identifier.filter(|_| self.stated.is_none()) {
             self.unknown.push(name);
@@ -486,7 +504,7 @@ impl<'de> de::MapAccess<'de> for Entries<'_, 'de> {
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value> {
-        seed.deserialize(&mut *self.reader)
+        self.reader.part(seed)
     }
 }
 
@@ -508,7 +526,7 @@ impl<'de> de::VariantAccess<'de> for &mut Reader<'de> {
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value> {
-        self.nested(|reader| seed.deserialize(reader))
+        self.nested(|reader| reader.part(seed))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value> {

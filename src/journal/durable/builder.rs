@@ -148,8 +148,9 @@ impl<M: StateMachine> Builder<M> {
     /// Sets how long a restart may replay while the state cannot be saved: 10 minutes by default.
     ///
     /// Beyond that, new calls are [refused](super::Refusal::Unsavable), and further inputs wait, until a snapshot
-    /// succeeds. Timers, repeats and reads go on. `Duration::MAX` lifts the limit, as for a call that mends the state.
-    /// A failure of the disk refuses no call.
+    /// succeeds. Timers, repeats and reads go on. A failure of the disk refuses no call.
+    ///
+    /// `Duration::MAX` lifts the limit. Start with that to make a call that mends the state.
     pub fn unsavable_for(mut self, replay_time: Duration) -> Self {
         self.settings.unsavable_time = replay_time;
         self

@@ -15,6 +15,7 @@ use crate::codec::described;
 use crate::codec::error::{AnyError, Error, Oversize, Result, catching};
 use crate::codec::message::Message;
 use crate::codec::named::{Codec, POSTCARD, Postcard};
+use crate::codec::stop::Stop;
 use crate::codec::stored::{read_equal, write_within};
 use crate::codec::survey::{Survey, TypeNames};
 use crate::journal::entry::{MachineFormat, RECORD_BYTES_MAX, Record};
@@ -119,7 +120,7 @@ impl CallCodec {
             Content::Postcard(copy) => Ok(copy),
             _ => Err(Error::new("it is no input")),
         };
-        if fit == Fit::Unwritable || read_equal(input, &read).is_err() {
+        if fit == Fit::Unwritable || read_equal(input, &Stop::default(), &read).is_err() {
             return Ok(false);
         }
         let mut findings = Findings::default();
@@ -197,9 +198,10 @@ impl<I: Message, O> Codec<Call<I, O>> for CallCodec {
 
 /// Fails unless the bytes bring the input back.
 fn to_cbor<I: Message>(input: &I) -> Result<Vec<u8>, AnyError> {
-    let bytes = write_within(input, RECORD_BYTES_MAX, &|| true, &mut TypeNames::default())?;
+    let stop = Stop::default();
+    let bytes = write_within(input, RECORD_BYTES_MAX, &stop, &mut TypeNames::default())?;
     let bytes = bytes.ok_or(Oversize(RECORD_BYTES_MAX + 1))?;
-    read_equal(input, &|survey| described::read_whole(&bytes, survey))
+    read_equal(input, &stop, &|survey| described::read_whole(&bytes, survey))
         .map_err(|cause| format!("the input would not come back from the disk: {cause}"))?;
     Ok(bytes)
 }

@@ -39,7 +39,7 @@ pub enum Refusal {
     #[error("{}", Error::Standby)]
     Standby,
     /// The input would not come back from its encoding, or is too large.
-    #[error("{0}")]
+    #[error("{}", cause_of_bad_input(.0))]
     BadInput(Arc<JournalError>),
     /// The key is empty, or has more than 255 bytes.
     #[error("a key needs 1 to 255 bytes")]
@@ -51,11 +51,18 @@ pub enum Refusal {
     #[error("the first call with this key was skipped after a panic")]
     Skipped,
     /// The state cannot be saved, and a restart would [replay for too long](super::Builder::unsavable_for).
-    #[error("the state cannot be saved, and a restart would take too long: {cause}")]
+    #[error(
+        "the state cannot be saved, and a restart would take too long (`unsavable_for` lifts that): {cause}"
+    )]
     Unsavable {
         /// What is wrong with the state, for people to read.
         cause: String,
     },
+}
+
+/// The caller has chosen no codec, and knows no number of a message.
+fn cause_of_bad_input(error: &JournalError) -> &dyn fmt::Display {
+    if let JournalError::Codec { source, .. } = error { source } else { error }
 }
 
 /// Why a machine does not start, has ended, or cannot be read.

@@ -298,8 +298,10 @@ impl<M: StateMachine> Durable<M> {
 
     /// Saves a snapshot with each call that has returned, and prunes. Returns the number of the snapshot.
     ///
-    /// The machine does that by itself. The call is for a program that wants one now, as before a backup. A new version,
-    /// of the machine or of this crate, saves none before its first record, so that the old one can still start.
+    /// The machine does that by itself. The call is for a program that wants one now, as before a backup.
+    ///
+    /// A new version of the machine, or of the stored format, saves none before its first record. So the old one can
+    /// still start.
     ///
     /// # Blocking
     ///

@@ -8,7 +8,7 @@ use super::call_codec::CallCodec;
 use super::error::{Error, Result};
 use super::schedule::Load;
 use super::settings::Limits;
-use super::snapshot::Snapshot;
+use super::snapshot::{Front, Origin, Snapshot};
 use super::tracker::{Point, Tracker};
 use crate::Seq;
 use crate::codec::message::Message;
@@ -113,6 +113,7 @@ fn receive<T: 'static>(
 }
 
 pub(super) struct History {
+    folder: Folder,
     source: Source,
     /// None once its state is decoded.
     pub(super) snapshot: Option<Snapshot>,
@@ -148,6 +149,7 @@ impl History {
         };
         let (snapshot, tracker) = Snapshot::parse(found.0, found.1, limits)?;
         Ok(Self {
+            folder: folder.clone(),
             source,
             snapshot: Some(snapshot),
             start: tracker.point,
@@ -202,6 +204,12 @@ impl History {
                 Load { work, bytes: records.bytes().saturating_sub(bytes_before), records: 1 };
         }
         Ok(records)
+    }
+
+    /// Returns the origin of this version's snapshot at the last record that was replayed, if there is one.
+    pub(super) fn origin_here(&self) -> Result<Option<Origin>> {
+        let Front { version, origin } = Front::of(&self.folder, self.tracker.point.seq)?;
+        Ok((version == Some(self.tracker.version)).then_some(origin))
     }
 
     /// Returns about how much of the replay comes after a later snapshot. A standby has followed for a long time.

@@ -20,7 +20,7 @@ use super::saving::Term;
 use super::schedule::Schedule;
 use super::settings::{Repairs, Settings};
 use super::snapshot::{Front, Origin, assemble};
-use super::state::{encode, reload_for_upgrade, reload_up_to};
+use super::state::{encode, reload_bytes_max, reload_once, reload_up_to};
 use super::step::CallOf;
 use super::tracker::{Point, Tracker};
 use super::turnstile::Turnstile;
@@ -186,8 +186,9 @@ impl<M: StateMachine> Keeper<M> {
                 tracker.has_differed |= origin.has_differed;
                 reload_up_to(state, tracker, if newest == last { origin.reloads } else { 0 })?;
             }
+            // A writer of the first format has reloaded at none of its snapshots.
             if journal.stored_schema().name == MachineFormat::First.schema(M::SCHEMA) {
-                reload_for_upgrade(state, tracker);
+                reload_once(state, tracker, reload_bytes_max::<M>(tracker));
             }
             Ok(())
         })?;

@@ -20,6 +20,7 @@ use super::step::{CallOf, Stepper, catching_at};
 use super::tracker::{Tracker, digest_of_input};
 use super::turnstile::Turnstile;
 use crate::Seq;
+use crate::base::log;
 use crate::engine::now;
 use crate::journal::entry::{Entry, Record};
 use crate::journal::error::{Error as JournalError, Result as JournalResult};
@@ -172,9 +173,14 @@ impl<M: StateMachine> Live<M> {
 
     /// Asks before each block whether the schedule refuses new calls.
     fn update_refusal(&mut self) {
-        if self.block.is_empty() {
-            self.unsavable = self.hub.board.status.lock().schedule.refusal().map(String::from);
+        if !self.block.is_empty() {
+            return;
         }
+        let unsavable = self.hub.board.status.lock().schedule.refusal().map(String::from);
+        if let (None, Some(cause)) = (&self.unsavable, &unsavable) {
+            log!(ERROR, cause = cause; "the state cannot be saved, so new calls are refused, and further inputs wait");
+        }
+        self.unsavable = unsavable;
     }
 
     /// Opens the block for its first record, and has that tell what has happened since the last one.

@@ -21,12 +21,21 @@ use crate::codec::message::Message;
 ///
 /// The state, the inputs, the outputs and the events come back from the disk as a [message](Message) does from a topic,
 /// or an error names the cause. The state also passes through its encoding while the machine runs, so a field with
-/// `#[serde(skip)]` can become its default between any two records. [`on_load`](Self::on_load) can rebuild it.
+/// `#[serde(skip)]` can become its default between any two records, and [`on_load`](Self::on_load) has to rebuild it. A
+/// skipped field of an input never reaches `apply`.
+///
+/// Two variants of an `untagged` enum can look alike, and a value of the later one is then an error. But serde hides an
+/// enum that stands directly in an `Option`, a pointer or a newtype, or within `flatten` or a tagged or untagged enum.
+/// **There, the later variant becomes the earlier one.** Give such an enum a tag.
+///
+/// An `Arc` that two places share would come back as two. So serde takes one only with its feature `rc`.
 pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Names the types and the rules of this version, such as `seats/1`. It has at most 245 bytes.
     const SCHEMA: &str;
 
-    /// Whether a state above 256 KiB also passes through its encoding at each snapshot, while the calls pause.
+    /// Whether each snapshot passes the live state through its encoding, however long the calls pause for that.
+    ///
+    /// That always happens to a state of at most 256 KiB, if it takes less than 100 ms.
     ///
     /// Set it if a container of the state behaves differently after it is loaded, such as a pool that does not save the
     /// order of its free slots. A type of the crates `slab` and `slotmap` has this effect by itself.
@@ -105,8 +114,9 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
 ///
 /// The kept keys and events stay across an upgrade. `O` and `E` are the types that their outputs and events have so
 /// far. If one of these is not the type of `M`, the program does not build until it converts them, with
-/// [`outputs`](Self::outputs) or [`events`](Self::events), or states that they are read [by name](Self::outputs_by_name).
-/// Convert them, too, if a type stays and its meaning changes.
+/// [`outputs`](Self::outputs) or [`events`](Self::events), or states that they are read
+/// [by name](Self::outputs_by_name). That is all that a version without events needs:
+/// [`events_by_name`](Self::events_by_name). Convert the values, too, if a type stays and its meaning changes.
 ///
 /// If only a rule changes, a const parameter saves a second copy of the machine:
 ///
@@ -136,7 +146,7 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
 ///
 /// Here the output changes from euros to cents, and has no conversion:
 ///
-/// ```compile_fail,E0271
+/// ```compile_fail,E0308
 /// # use mainspring::journal::durable::{Context, Previous, StateMachine};
 /// # #[derive(Clone, serde::Serialize, serde::Deserialize)]
 /// # struct Euros(u32);

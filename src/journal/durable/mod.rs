@@ -32,8 +32,8 @@
     Builder::accept_difference, Builder::history, Builder::inputs, Builder::skip, Builder::unsavable_for, CallError,
     Context::emit, Durable::call, Durable::call_once, Durable::close, Durable::ended, Durable::events_after,
     Durable::read, Durable::read_stale, Durable::stats, Durable::submit, Durable::wait_for_role, Inputs::add_once,
-    Previous, Replay, Replay::open_at, StateMachine::ALWAYS_RELOADS, StateMachine::on_gap, StateMachine::on_load,
-    StateMachine::on_timer, TestMachine,
+    Previous, Replay, Replay::open_at, StateMachine, StateMachine::ALWAYS_RELOADS, StateMachine::on_gap,
+    StateMachine::on_load, StateMachine::on_timer, TestMachine,
 ))]
 #![cfg_attr(doc, doc = include_str!("../../../docs/durable.md"))]
 

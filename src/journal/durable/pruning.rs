@@ -3,6 +3,8 @@
 //! A start opens each snapshot, so only a few stay. They are spread evenly over the history, whose oldest snapshot is
 //! where the earliest `Replay` begins.
 
+use std::collections::BTreeSet;
+
 use super::error::Result;
 use super::settings::Retention;
 use super::snapshot::Front;
@@ -55,14 +57,17 @@ pub(super) fn thin_out(folder: &Folder) -> Result {
     if snapshots.len() <= SNAPSHOTS_MAX {
         return Ok(());
     }
-    let mut anchors = Vec::new();
-    for &seq in &snapshots {
-        anchors.extend(Front::of(folder, seq)?.origin.is_anchor.then_some(seq));
+    let (mut anchors, mut later_version) = (BTreeSet::new(), None);
+    for &seq in snapshots.iter().rev() {
+        let Front { version, origin } = Front::of(folder, seq)?;
+        // The last snapshot of a version can tell how often the state was reloaded before its upgrade.
+        let is_last_of_version =
+            later_version.replace(version).is_some_and(|later| later != version);
+        anchors.extend((origin.is_anchor || is_last_of_version).then_some(seq));
     }
 
     while snapshots.len() - anchors.len() > SNAPSHOTS_MAX {
-        let inner =
-            (1..snapshots.len() - 2).filter(|at| anchors.binary_search(&snapshots[*at]).is_err());
+        let inner = (1..snapshots.len() - 2).filter(|at| !anchors.contains(&snapshots[*at]));
         let closest = inner.min_by_key(|at| snapshots[at + 1].get() - snapshots[at - 1].get());
         folder.remove_snapshot(snapshots.remove(closest.expect("only three are at the ends")))?;
     }

@@ -6,7 +6,7 @@ use super::deep::{Deep, on_large_stack};
 use super::error::{Error, Result};
 use super::history::{History, Records};
 use super::machine::{AnyState, Previous, StateMachine, Upgrade};
-use super::state::{Loaded, load, reload_for_upgrade};
+use super::state::{Loaded, SMALL_BYTES_MAX, load, reload_bytes_max, reload_once, reload_up_to};
 use super::step::Stepper;
 use super::tracker::{Conversion, Tracker};
 use crate::codec::error::{Error as CodecError, catching};
@@ -166,6 +166,13 @@ fn last_state<M: StateMachine>(history: &mut History) -> Result<Deep<M>> {
         Ok(_) | Err(Error::OtherMachine { .. }) => {}
         Err(error) => return Err(error),
     }
-    reload_for_upgrade(&mut *machine, &mut history.tracker);
+
+    // No record tells of a reload here, so each copy has to decide alike: by the state's size, and by a snapshot that
+    // a restart would load. What a copy knows of slabs differs, but such a restart has reloaded in any case.
+    let saved = history.origin_here()?;
+    let tracker = &mut history.tracker;
+    reload_up_to(&mut *machine, tracker, saved.map_or(0, |it| it.reloads))?;
+    let bytes_max = if saved.is_some() { reload_bytes_max::<M>(tracker) } else { SMALL_BYTES_MAX };
+    reload_once(&mut *machine, tracker, bytes_max);
     Ok(machine)
 }

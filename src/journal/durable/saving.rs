@@ -5,7 +5,7 @@
 //!
 //! | the state | its bytes come from | calls pause |
 //! |---|---|---|
-//! | small and quick to save, or with a [reason](reason_to_reload) | a [reload](super::state) of the writer's state | for the state |
+//! | small and quick, or with a [reason](reason_to_reload) | a [reload](super::state) | for the state |
 //! | any other | the copy | never |
 //! | after a difference, a repair or a close | a reload | also for keys and events |
 
@@ -19,14 +19,16 @@ use super::hub::Hub;
 use super::machine::StateMachine;
 use super::pruning::{first_to_keep, thin_out};
 use super::recovery::{first_state, replay};
+use super::schedule::Load;
 use super::settings::Settings;
 use super::snapshot::{Front, Origin, assemble};
-use super::state::{Encoded, SMALL_BYTES_MAX, encode, encode_within, reason_to_reload, replace};
+use super::state::{Encoded, SMALL_BYTES_MAX, encode_within, reason_to_reload, replace};
 use super::step::CallOf;
 use super::tracker::{Point, Tracker};
 use super::turnstile::Turnstile;
 use crate::Seq;
 use crate::base::log;
+use crate::codec::stop::Stop;
 use crate::engine::now;
 use crate::journal::error::Error as JournalError;
 use crate::journal::files::Folder;
@@ -214,7 +216,8 @@ impl<M: StateMachine> Term<M> {
         let timed = || -> Result<_> {
             let began = now();
             let Encoded { bytes, copy } =
-                self.encode_while_open(copy, seq, usize::MAX)?.ok_or(Error::Closed)?;
+                encode_within(copy, seq, usize::MAX, &self.stop_at_close())?
+                    .ok_or(Error::Closed)?;
             self.turnstile.lock().has_slab = copy.has_slab;
             drop_catching(copy.state, &mut None);
             Ok((bytes, now() - began))
@@ -227,58 +230,66 @@ impl<M: StateMachine> Term<M> {
         Ok((bytes, is_small && took < QUICK))
     }
 
-    fn encode_while_open(
-        &self,
-        state: &M,
-        seq: Seq,
-        bytes_max: usize,
-    ) -> Result<Option<Encoded<M>>> {
-        encode_within(state, seq, bytes_max, &|| self.hub.board.check_open().is_ok())
+    fn stop_at_close(&self) -> Stop {
+        let board = self.hub.board.clone();
+        Stop::when(move || board.check_open().is_err())
     }
 
-    /// Reloads the writer's state. Returns none if that is too large, or if the machine closes.
+    /// Stops the writer for a reload. Returns none if its state is too large, or if the machine closes.
     fn reload_within(&self, bytes_max: usize) -> Result<Option<Reload>> {
         let mut tracker = self.turnstile.stop_writer()?;
-        let (began, seq) = (now(), tracker.point.seq);
-        let Some(Encoded { bytes, copy }) =
-            self.hub.read_stale(|it| self.encode_while_open(it, seq, bytes_max))??
-        else {
-            return Ok(None);
-        };
-        let reason = reason_to_reload::<M>(&tracker).filter(|_| bytes.len() > SMALL_BYTES_MAX);
-        let replaced = self.hub.change(|state| Ok(replace(state, &mut tracker, copy)))?;
-        let reload = Reload { point: self.note_reload(), nth: tracker.reloads, bytes };
+        let reloaded = self.reload(&mut tracker, bytes_max, &self.stop_at_close())?;
         drop(tracker);
-
-        if let Some(reason) = reason {
-            log!(INFO, reason = reason, ms = (now() - began).as_millis(); "calls have paused to reload a large state");
-        }
-        drop_catching(replaced, &mut None);
-        Ok(Some(reload))
+        Ok(reloaded.map(|(reload, replaced)| {
+            drop_catching(replaced, &mut None);
+            reload
+        }))
     }
 
     fn draft_live(&self, is_anchor: bool) -> Result<Draft> {
+        // Without a stream, a close saves by this call.
+        let stop = if self.has_stream() { self.stop_at_close() } else { Stop::default() };
         let mut tracker = self.turnstile.stop_writer()?;
-        let seq = tracker.point.seq;
-        let Encoded { bytes, copy } = self.hub.read_stale(|state| encode(state, seq))??;
-        let replaced = self.hub.change(|state| Ok(replace(state, &mut tracker, copy)))?;
-        self.note_reload();
+        let (reload, replaced) =
+            self.reload(&mut tracker, usize::MAX, &stop)?.ok_or(Error::Closed)?;
         let origin = Origin {
-            reloads: tracker.reloads,
+            reloads: reload.nth,
             has_differed: tracker.has_differed,
             is_anchor,
             bytes_before: 0,
         };
-        let draft = self.draft(&tracker, origin, bytes);
+        let draft = self.draft(&tracker, origin, reload.bytes);
         drop(tracker);
         drop_catching(replaced, &mut None);
         draft
     }
 
-    /// Moves the attempt to the last record, and returns that. The writer is stopped.
-    fn note_reload(&self) -> Point {
-        self.hub.board.status.lock().stats.reloads += 1;
-        self.hub.board.begin_snapshot()
+    /// Reloads the state of the stopped writer, and moves the attempt to its last record.
+    ///
+    /// Also returns the state that it has replaced, so that no call waits for its drop.
+    fn reload(
+        &self,
+        tracker: &mut Tracker,
+        bytes_max: usize,
+        stop: &Stop,
+    ) -> Result<Option<(Reload, M)>> {
+        let (began, seq) = (now(), tracker.point.seq);
+        let encoded = self.hub.read_stale(|state| encode_within(state, seq, bytes_max, stop))??;
+        let Some(Encoded { bytes, copy }) = encoded else { return Ok(None) };
+        let reason = reason_to_reload::<M>(tracker).filter(|_| bytes.len() > SMALL_BYTES_MAX);
+        let replaced = self.hub.change(|state| Ok(replace(state, tracker, copy)))?;
+        let work = now() - began;
+        if let Some(reason) = reason {
+            log!(INFO, reason = reason, ms = work.as_millis(); "calls have paused to reload a large state");
+        }
+
+        // Until the snapshot is saved, a restart has to reload, too.
+        let mut status = self.hub.board.status.lock();
+        status.stats.reloads += 1;
+        status.schedule.add(Load { work, ..Load::default() });
+        drop(status);
+        let point = self.hub.board.begin_snapshot();
+        Ok(Some((Reload { point, nth: tracker.reloads, bytes }, replaced)))
     }
 
     fn draft_of(&self, copy: Rehearsal<M>, reloads: u32, state: Vec<u8>) -> Result<Draft> {

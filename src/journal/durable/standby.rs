@@ -93,7 +93,7 @@ fn catch_up<M: StateMachine>(
         if let Some(stand_by) = stand_by.take_if(|_| applied >= target) {
             stand_by();
         }
-        // The stream brings each snapshot, also those that the writer thins out. The next attempt makes up for a failure.
+        // The stream also brings the snapshots that the writer thins out. The next attempt makes up for a failure.
         if let Some(folder) = thinned.as_ref().filter(|_| now() >= next_thinning) {
             thin_out(folder).ok();
             next_thinning = now() + THINNING_PAUSE;

@@ -10,8 +10,9 @@ use super::error::{Error, Result};
 use super::machine::StateMachine;
 use super::tracker::Tracker;
 use crate::Seq;
-use crate::codec::error::catching;
-use crate::codec::stored::{Decoded, Encoding};
+use crate::codec::error::{Error as CodecError, catching};
+use crate::codec::stop::Stop;
+use crate::codec::stored::{CHANGED, Decoded, Encoding};
 use crate::sync::drop_catching;
 
 /// A state with at most so many bytes is *small*: it is reloaded without a further reason.
@@ -44,24 +45,27 @@ pub(super) fn load<M: StateMachine>(seq: Seq, bytes: &[u8]) -> Result<Loaded<M>>
         decoded.value.on_load();
         Ok(decoded.into())
     };
-    catching::<_, crate::codec::error::Error>(load).map_err(|cause| misfit(seq, cause))
+    catching::<_, CodecError>(load).map_err(|cause| misfit(seq, cause))
 }
 
-/// Returns none if the state has more than `bytes_max`, or as soon as `goes_on` returns false.
+/// Returns none if the state has more than `bytes_max`, or if the work was stopped.
 pub(super) fn encode_within<M: StateMachine>(
     state: &M,
     seq: Seq,
     bytes_max: usize,
-    goes_on: &dyn Fn() -> bool,
+    stop: &Stop,
 ) -> Result<Option<Encoded<M>>> {
-    let encoded =
-        catching(|| Encoding::new().write_and_read(state, bytes_max, goes_on, M::on_load));
-    let encoded = encoded.map_err(|cause| misfit(seq, cause))?;
+    let encoded = catching(|| Encoding::new().write_and_read(state, bytes_max, stop, M::on_load));
+    let encoded = encoded.map_err(|cause| match cause.to_string() {
+        cause if cause == CHANGED => misfit(seq, cause + "; or `on_load` changes a stored field"),
+        cause => misfit(seq, cause),
+    })?;
     Ok(encoded.map(|(bytes, copy)| Encoded { bytes, copy: copy.into() }))
 }
 
 pub(super) fn encode<M: StateMachine>(state: &M, seq: Seq) -> Result<Encoded<M>> {
-    Ok(encode_within(state, seq, usize::MAX, &|| true)?.expect("nothing stops the encoding"))
+    Ok(encode_within(state, seq, usize::MAX, &Stop::default())?
+        .expect("nothing stops the encoding"))
 }
 
 /// Reloads a state until it has done so as often as the writer's, since the last record.
@@ -77,14 +81,13 @@ pub(super) fn reload_up_to<M: StateMachine>(
     Ok(())
 }
 
-/// Reloads a state at the end of its version, if it is small or has a reason.
+/// Reloads a state, unless that has happened since the last record, or it has more than `bytes_max`.
 ///
-/// The writer of the next version may have loaded this state, while a standby has followed it. A state that cannot be
-/// encoded stays as it is, since the next version may mend it.
-pub(super) fn reload_for_upgrade<M: StateMachine>(state: &mut M, tracker: &mut Tracker) {
+/// A state that cannot be encoded stays as it is, since the next version may mend it.
+pub(super) fn reload_once<M: StateMachine>(state: &mut M, tracker: &mut Tracker, bytes_max: usize) {
     if tracker.reloads == 0
         && let Ok(Some(encoded)) =
-            encode_within(state, tracker.point.seq, reload_bytes_max::<M>(tracker), &|| true)
+            encode_within(state, tracker.point.seq, bytes_max, &Stop::default())
     {
         drop_catching(replace(state, tracker, encoded.copy), &mut None);
     }
@@ -108,10 +111,11 @@ pub(super) fn reason_to_reload<M: StateMachine>(tracker: &Tracker) -> Option<&'s
     }
 }
 
-fn reload_bytes_max<M: StateMachine>(tracker: &Tracker) -> usize {
+/// Returns up to which size a state is reloaded.
+pub(super) fn reload_bytes_max<M: StateMachine>(tracker: &Tracker) -> usize {
     if reason_to_reload::<M>(tracker).is_some() { usize::MAX } else { SMALL_BYTES_MAX }
 }
 
-pub(super) fn misfit(seq: Seq, cause: impl Display) -> Error {
+fn misfit(seq: Seq, cause: impl Display) -> Error {
     Error::Snapshot { seq, cause: cause.to_string() }
 }

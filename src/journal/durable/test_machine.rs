@@ -15,6 +15,7 @@ use super::step::{Stepper, run};
 use super::tracker::{Point, Tracker, digest_of_input};
 use crate::Seq;
 use crate::codec::message::Message;
+use crate::codec::stop::Stop;
 use crate::codec::stored::Encoding;
 use crate::journal::entry::{Entry, Record};
 use crate::journal::error::Error as JournalError;
@@ -198,8 +199,12 @@ impl<M: StateMachine> TestMachine<M> {
     fn reload(&mut self) {
         self.unreloaded += 1;
         if self.unreloaded.is_power_of_two() || self.unreloaded.is_multiple_of(UNMEASURED_MAX) {
-            let encoded =
-                encode_within(&self.machine, self.tracker.point.seq, SMALL_BYTES_MAX, &|| true);
+            let encoded = encode_within(
+                &self.machine,
+                self.tracker.point.seq,
+                SMALL_BYTES_MAX,
+                &Stop::default(),
+            );
             if let Some(encoded) = or_panic(encoded, "the state cannot be saved") {
                 self.machine = encoded.copy.state;
                 self.unreloaded = 0;

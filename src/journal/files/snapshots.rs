@@ -168,7 +168,8 @@ impl Folder {
             let last = self.open_last_segment()?.header;
             let names = self.covered_files(last.id, up_to, last.after)?;
             if !names.is_empty() {
-                log!(WARN, directory = self.path().display(), up_to = up_to; "the disk is full, so the history is pruned");
+                let directory = self.path().display();
+                log!(WARN, directory = directory, up_to = up_to; "the disk is full, so the history is pruned");
             }
             self.remove_in_order(&names).map(|()| !names.is_empty())
         };
