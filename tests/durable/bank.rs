@@ -106,7 +106,7 @@ impl Rules {
         let permits = Mutex::new(permits);
         self.set(|it| {
             it.on_save =
-                Some(Arc::new(move || _ = entered.send(()).map(|()| permits.lock().recv())))
+                Some(Arc::new(move || _ = entered.send(()).map(|()| permits.lock().recv())));
         });
         (entries, permit)
     }

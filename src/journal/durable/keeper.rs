@@ -219,7 +219,9 @@ impl<M: StateMachine> Keeper<M> {
             // The stream must not keep the hub, which owns the journal.
             let hub = Arc::downgrade(&self.hub);
             upstream.on_renewal(Box::new(move |end| {
-                hub.upgrade().into_iter().for_each(|hub| hub.renew_lease(end))
+                if let Some(hub) = hub.upgrade() {
+                    hub.renew_lease(end);
+                }
             }));
         }
 

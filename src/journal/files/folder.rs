@@ -259,7 +259,7 @@ impl Folder {
 
     fn named_to_write(&self, name: &str, file: Box<dyn DiskFile>) -> File {
         let writing = Writing { folder: self.clone(), bytes_max: self.file_bytes_max() };
-        File { writing: Some(writing), ..self.named(name, file) }
+        File { writing: Some(Box::new(writing)), ..self.named(name, file) }
     }
 
     /// Repeats a call that finds the disk full, for as long as that may free space, and can.
@@ -393,7 +393,7 @@ pub(in crate::journal) struct File {
     pub(super) path: PathBuf,
     file: Box<dyn DiskFile>,
     /// None if the file is open only for reading.
-    writing: Option<Writing>,
+    writing: Option<Box<Writing>>,
 }
 
 struct Writing {
@@ -417,7 +417,7 @@ impl File {
     }
 
     pub(super) fn write(&self, offset: u64, bytes: &[u8]) -> Result {
-        let written = match &self.writing {
+        let written = match self.writing.as_deref() {
             Some(Writing { folder, bytes_max }) if offset + bytes.len() as u64 <= *bytes_max => {
                 folder.freeing_space(|| self.file.write(offset, bytes))
             }
