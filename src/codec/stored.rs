@@ -27,8 +27,8 @@ use super::tuples::{AMBIGUOUS, Likeness};
 const POSTCARD: u8 = 0xff;
 const FAILURE: u8 = 0xfe;
 
-pub(crate) const CHANGED: &str = "its `Deserialize` returns another value than `Serialize` was given, as with an untagged enum \
-     whose variants look alike, or a field that is left out although it is not its default";
+pub(crate) const CHANGED: &str = "its `Deserialize` returns another value than `Serialize` was given, as with an \
+     untagged enum whose variants look alike, or a field that is left out although it is not its default";
 
 /// Writes and reads the stored values of one type.
 pub(crate) struct Encoding<T> {

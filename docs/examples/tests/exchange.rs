@@ -110,10 +110,12 @@ fn after_a_kill_the_exchange_and_its_follower_have_the_same_book() {
         assert_eq!(buyer("orders"), "your orders:");
     }
     drop(exchange);
+    // A reload takes the state that the writer has by then.
+    let (saved, _) = latest_snapshot(&folder).unwrap().unwrap();
 
     let mut exchange = Exchange::start(folder.path());
     let recovered = exchange.next_line_with("recovered");
-    assert_eq!(recovered, format!("recovered up to 116, from a snapshot at 100: {book}"));
+    assert_eq!(recovered, format!("recovered up to 116, from a snapshot at {saved}: {book}"));
     let mut seller = exchange.client("seller");
     assert_eq!((seller("book"), seller("cancel 6")), (book.clone(), "order 6 cancelled".into()));
     assert!(exchange.next_line_with("follower at 117").ends_with(&book));
