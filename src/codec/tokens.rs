@@ -63,10 +63,6 @@ pub(crate) enum Token<'a> {
     /// Follows the beginning of a sequence, with the name of its Rust type. Only the digest uses it.
     Sequence(Name),
     /// Follows the beginning of a map, with the name of its Rust type. It is no part of the value.
-    #[cfg_attr(
-        not(all(feature = "journal", unix)),
-        expect(dead_code, reason = "for stored values")
-    )]
     Entries(Name),
     /// Ends an element of a collection, whose order may be arbitrary. Only the digest uses it.
     Separator,
