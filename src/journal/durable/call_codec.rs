@@ -73,13 +73,27 @@ impl CallCodec {
 
     /// Returns an input as the machine gets it.
     pub(super) fn pass<I: Message>(&self, input: &I) -> Result<I, AnyError> {
-        let mut bytes = Vec::new();
         let stored =
             Stored { digest: None, reloads: 0, key: None, input: Content::Postcard(input) };
-        self.write_carrying(stored, &mut bytes)?;
-        let copy: Call<I, ()> = self.decode(&bytes)?;
+        let copy: Call<I, ()> = self.write_carrying(stored, &mut Vec::new())?.try_into()?;
         let Record::Message(input) = copy.record else { unreachable!("an input was encoded") };
         Ok(input)
+    }
+
+    /// Replaces `out` with a call. Returns that call as a replay decodes it.
+    pub(super) fn encode_and_copy<I: Message, O>(
+        &self,
+        call: &Call<I, O>,
+        out: &mut Vec<u8>,
+    ) -> Result<Call<I, O>, AnyError> {
+        let input = match &call.record {
+            Record::Message(input) => Content::Postcard(input),
+            Record::Tick => Content::Tick,
+            Record::Gap(missed) => Content::Gap(*missed),
+        };
+        let stored =
+            Stored { digest: call.digest, reloads: call.reloads, key: call.key.clone(), input };
+        self.write_carrying(stored, out)?.try_into()
     }
 
     fn write<I: Serialize>(&self, stored: &Stored<I>, out: &mut Vec<u8>) -> Result<Fit, AnyError> {
@@ -87,60 +101,54 @@ impl CallCodec {
         compact::write_within(stored, &self.shape, out, RECORD_BYTES_MAX)
     }
 
-    /// Writes a message. Its input is in CBOR unless postcard brings it back.
+    /// Writes a message, and reads it back. Its input is in CBOR unless postcard brings it back.
     fn write_carrying<I: Message>(
         &self,
         mut stored: Stored<&I>,
         out: &mut Vec<u8>,
-    ) -> Result<(), AnyError> {
+    ) -> Result<Stored<I>, AnyError> {
         catching(|| {
+            let fit = self.write(&stored, out)?;
             if let Content::Postcard(input) = stored.input {
-                if self.try_postcard(&stored, input, out)? {
-                    return Ok(());
+                if fit == Fit::Exact
+                    && let Some(copy) = self.copy_with_same_bytes(input, out)
+                {
+                    return Ok(copy);
                 }
-                stored.input = Content::Cbor(to_cbor(input)?);
+                if fit == Fit::Unwritable || !self.brings_back(input, out) {
+                    stored.input = Content::Cbor(to_cbor(input)?);
+                    self.write(&stored, out)?;
+                }
             }
-            self.write(&stored, out).map(drop)
+            Ok(Postcard::read(out)?)
         })
     }
 
-    /// Writes an input in postcard, and returns whether that brings it back.
-    fn try_postcard<I: Message>(
-        &self,
-        stored: &Stored<&I>,
-        input: &I,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, AnyError> {
-        let fit = self.write(stored, out)?;
-        if fit == Fit::Exact && self.writes_same_bytes(input, out) {
-            return Ok(true);
-        }
-
-        let read = |_: &mut Survey| match Postcard::read::<Stored<I>>(out)?.input {
-            Content::Postcard(copy) => Ok(copy),
-            _ => Err(Error::new("it is no input")),
-        };
-        if fit == Fit::Unwritable || read_equal(input, &Stop::default(), &read).is_err() {
-            return Ok(false);
-        }
-        let mut findings = Findings::default();
-        self.description.lock().read::<Stored<I>>(out, &mut findings).ok();
-        Ok(!findings.has_varied)
-    }
-
     /// The quick proof that postcard keeps an input. A hash map fails it, by its order.
-    fn writes_same_bytes<I: Message>(&self, input: &I, out: &mut Vec<u8>) -> bool {
+    fn copy_with_same_bytes<I: Message>(&self, input: &I, out: &mut Vec<u8>) -> Option<Stored<I>> {
         let end = out.len();
-        let Ok(copy) = &compact::read::<Stored<I>>(out, |_, len| Err(Error::left_over(len))) else {
-            return false;
-        };
+        let copy: Stored<I> = compact::read(out, |_, len| Err(Error::left_over(len))).ok()?;
         let is_same_variant =
             matches!(&copy.input, Content::Postcard(it) if discriminant(it) == discriminant(input));
         let is_same = is_same_variant
-            && compact::write(copy, &self.shape, out).is_ok_and(|fit| fit == Fit::Exact)
+            && compact::write(&copy, &self.shape, out).is_ok_and(|fit| fit == Fit::Exact)
             && out[..end] == out[end..];
         out.truncate(end);
-        is_same
+        is_same.then_some(copy)
+    }
+
+    /// Whether a message in postcard brings its input back, and a stored shape can describe it.
+    fn brings_back<I: Message>(&self, input: &I, bytes: &[u8]) -> bool {
+        let read = |_: &mut Survey| match Postcard::read::<Stored<I>>(bytes)?.input {
+            Content::Postcard(copy) => Ok(copy),
+            _ => Err(Error::new("it is no input")),
+        };
+        if read_equal(input, &Stop::default(), &read).is_err() {
+            return false;
+        }
+        let mut findings = Findings::default();
+        self.description.lock().read::<Stored<I>>(bytes, &mut findings).ok();
+        !findings.has_varied
     }
 }
 
@@ -151,15 +159,7 @@ impl<I: Message, O> Codec<Call<I, O>> for CallCodec {
 
     /// The journal passes an empty buffer.
     fn encode(&self, call: &Call<I, O>, out: &mut Vec<u8>) -> Result<(), AnyError> {
-        let input = match &call.record {
-            Record::Message(input) => Content::Postcard(input),
-            Record::Tick => Content::Tick,
-            Record::Gap(missed) => Content::Gap(*missed),
-        };
-        self.write_carrying(
-            Stored { digest: call.digest, reloads: call.reloads, key: call.key.clone(), input },
-            out,
-        )
+        self.encode_and_copy(call, out).map(drop)
     }
 
     fn decode(&self, bytes: &[u8]) -> Result<Call<I, O>, AnyError> {

@@ -21,6 +21,7 @@ use super::tracker::{Tracker, digest_of_input};
 use super::turnstile::Turnstile;
 use crate::Seq;
 use crate::base::log;
+use crate::codec::error::AnyError;
 use crate::engine::now;
 use crate::journal::entry::{Entry, Record};
 use crate::journal::error::{Error as JournalError, Result as JournalResult};
@@ -200,8 +201,9 @@ impl<M: StateMachine> Live<M> {
         mut load: Load,
     ) -> Result<News> {
         let began = now();
-        let (mut took, mut ends_with_tick) = (Duration::ZERO, false);
-        while took < TURN
+        let turn_ends = began + TURN;
+        let (mut ended, mut ends_with_tick) = (began, false);
+        while ended < turn_ends
             && let Some((seq, mut record)) = self.block.pop_front()
         {
             ends_with_tick =
@@ -217,8 +219,9 @@ impl<M: StateMachine> Live<M> {
                 Entry { seq, time, record },
             )?);
             load.records += 1;
-            took = now() - began;
+            ended = now();
         }
+        let took = ended - began;
 
         let deadline = catching_at(tracker.point.seq, || machine.next_timer())?;
         self.next_timer =
@@ -300,6 +303,10 @@ impl<M: StateMachine> Applier<CallOf<M>> for Live<M> {
                 .extend(call.key.take().map(|key| (key.text, call.caller.take_for_block()))),
         }
         Admission::Answered
+    }
+
+    fn encode(&self, call: &CallOf<M>, out: &mut Vec<u8>) -> Result<CallOf<M>, AnyError> {
+        self.stepper.inputs.encode_and_copy(call, out)
     }
 
     fn refuse(&mut self, mut call: CallOf<M>, cause: &JournalError) -> bool {

@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use crate::Seq;
+use crate::codec::error::AnyError;
 use crate::journal::entry::Record;
 use crate::journal::error::{Error, Result};
 use crate::journal::stats::Synced;
@@ -19,6 +20,9 @@ pub(in crate::journal) enum Admission {
 pub(in crate::journal) trait Applier<T>: Send {
     /// Sees a message before it is encoded, and may complete it.
     fn admit(&mut self, seq: Seq, message: &mut T) -> Admission;
+
+    /// Replaces `out` with a message, as the journal's codec encodes it. Returns the message as a replay decodes it.
+    fn encode(&self, message: &T, out: &mut Vec<u8>) -> Result<T, AnyError>;
 
     /// Takes a refused message. Returns whether its sender is told. Otherwise the writer records a gap.
     fn refuse(&mut self, message: T, cause: &Error) -> bool;

@@ -368,10 +368,7 @@ impl<T: Send + 'static> Writer<T> {
     #[inline(never)]
     fn add_for_applier(&mut self, seq: Seq, mut message: T, origin: usize) {
         let copy = match self.applier().admit(seq, &mut message) {
-            Admission::Record => self.encode(seq, &message).and_then(|()| {
-                let copy = self.codec.decode(&self.encoded);
-                copy.map_err(|source| Error::Codec { seq, source: source.into() })
-            }),
+            Admission::Record => self.encode_for_applier(seq, &message),
             Admission::Answered => return self.skip(seq),
             Admission::Refused(cause) => Err(cause),
         };
@@ -386,6 +383,14 @@ impl<T: Send + 'static> Writer<T> {
             Err(cause) if self.applier().refuse(message, &cause) => self.skip(seq),
             Err(cause) => self.refuse(seq, origin, cause),
         }
+    }
+
+    /// Fills `encoded`, and returns the copy that the applier has to apply.
+    fn encode_for_applier(&mut self, seq: Seq, message: &T) -> Result<T> {
+        let applier = self.applier.as_ref().expect("the caller has checked for it");
+        let copy = applier.encode(message, &mut self.encoded);
+        let copy = copy.map_err(|source| Error::of_encoding(seq, source))?;
+        self.check_encoded(seq).map(|()| copy)
     }
 
     fn applier(&mut self) -> &mut dyn Applier<T> {
@@ -405,6 +410,12 @@ impl<T: Send + 'static> Writer<T> {
         if let Err(source) = self.codec.encode(message, &mut self.encoded) {
             return Err(Error::of_encoding(seq, source));
         }
+        self.check_encoded(seq)
+    }
+
+    /// Fails if the encoded message is too large, or if no shape can describe it.
+    #[inline]
+    fn check_encoded(&mut self, seq: Seq) -> Result {
         if self.encoded.len() > RECORD_BYTES_MAX.min(self.block_bytes_max) {
             return Err(Error::TooLarge { seq, bytes: self.encoded.len() });
         }
