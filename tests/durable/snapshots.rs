@@ -34,6 +34,7 @@ fn a_small_state_that_is_slow_to_save_is_not_reloaded() {
     let (disk, rules) = (Simulated::default(), Rules::new());
     let bank = rules.on(&disk).open().unwrap();
     add_all(&bank, [1]);
+    // The sleep is the slow saving. A round trip serializes at least twice, and so reaches the limit of 100 ms.
     rules.set(|it| it.on_save = Some(Arc::new(|| std::thread::sleep(Duration::from_millis(50)))));
     bank.save().unwrap();
     assert_eq!((bank.stats().snapshots, bank.stats().reloads), (1, 0));

@@ -239,6 +239,7 @@ fn a_read_waits_once_the_lease_has_run_out_and_never_returns_what_a_successor_ha
         // The acknowledgement of a mark comes after its lease, and that of the next mark does not come.
         let (entries, late) = hold_next_call(&a);
         entries.recv().unwrap();
+        // No event tells that a lease has run out: a read compares its end with the clock.
         thread::sleep(a.lease);
         let (entries, permit) = hold_next_call(&a);
         drop(late);
